@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use oxkeeper_proto::txn::{Txn as Record, TxnHeader};
-use oxkeeper_proto::{Decode, Encode, Epoch, OpCode, Zxid};
-use oxkeeper_zab::{DiskRequest, History, Input, Proposal};
+use oxkeeper_proto::{Decode, Encode, Epoch, Epochs, OpCode, Zxid};
+use oxkeeper_zab::{Damage, DiskRequest, History, Input, Proposal};
 
 /// Proposals kept in memory for DIFF: more than any run makes.
 pub const COMMIT_LOG_COUNT: usize = 500;
@@ -80,6 +80,8 @@ pub struct Disk {
     pub log: Vec<Txn>,
     /// Snapshots, oldest first: the last zxid, and all that was applied.
     pub snapshots: Vec<(Zxid, Vec<Txn>)>,
+    /// Set while the files cannot be loaded. The other fields keep what they once held.
+    pub damage: Option<Damage>,
     /// Asked for, not carried out.
     pub queue: VecDeque<Request>,
 }
@@ -93,6 +95,7 @@ pub enum Request {
     PrepareCurrent(Epoch),
     SaveCurrent(Epoch),
     SaveSnapshot,
+    ReplaceDamaged(Epoch),
     Truncate(Zxid),
     Reload,
 }
@@ -105,6 +108,7 @@ impl From<&DiskRequest> for Request {
             DiskRequest::PrepareCurrentEpoch(epoch) => Request::PrepareCurrent(*epoch),
             DiskRequest::SaveCurrentEpoch(epoch) => Request::SaveCurrent(*epoch),
             DiskRequest::SaveSnapshot => Request::SaveSnapshot,
+            DiskRequest::ReplaceDamaged(epoch) => Request::ReplaceDamaged(*epoch),
             DiskRequest::Truncate(zxid) | DiskRequest::TruncateLog(zxid) => {
                 Request::Truncate(*zxid)
             }
@@ -124,6 +128,7 @@ impl std::fmt::Display for Request {
             Request::PrepareCurrent(epoch) => write!(f, "announce currentEpoch {epoch}"),
             Request::SaveCurrent(epoch) => write!(f, "currentEpoch {epoch}"),
             Request::SaveSnapshot => write!(f, "snapshot of the tree"),
+            Request::ReplaceDamaged(epoch) => write!(f, "replace the files in epoch {epoch}"),
             Request::Truncate(zxid) => write!(f, "cut the log behind {}", short(*zxid)),
             Request::Reload => write!(f, "load the tree anew"),
         }
@@ -146,13 +151,27 @@ impl Disk {
         Ok((tree, history))
     }
 
+    /// The epochs that a start finds. In the worst case, no intact file shows any.
+    pub fn epochs(&self) -> Epochs {
+        match self.damage {
+            Some(Damage::HistoryAndPromise) => Epochs::default(),
+            Some(Damage::History) | None => {
+                Epochs { accepted: self.accepted, current: self.current }
+            }
+        }
+    }
+
     fn load(&self) -> (Vec<Txn>, History) {
+        if self.damage.is_some() {
+            let lost_tail = Some(Zxid::new(self.current, Zxid::COUNTER_END));
+            return (Vec::new(), History { lost_tail, damage: self.damage, ..History::default() });
+        }
         let (base, mut tree) = self.snapshots.last().cloned().unwrap_or_default();
         tree.extend(self.log.iter().filter(|txn| base < txn.zxid));
         let last_zxid = self.log.last().map_or(base, |last| last.zxid.max(base));
         let newest = &self.log[self.log.len().saturating_sub(COMMIT_LOG_COUNT)..];
         let recent = newest.iter().map(|txn| txn.proposal()).collect();
-        (tree, History { last_zxid, recent, lost_tail: None })
+        (tree, History { last_zxid, recent, lost_tail: None, damage: None })
     }
 
     /// Is it durable?
@@ -172,7 +191,17 @@ impl Disk {
     /// cannot be done.
     pub fn carry_out(&mut self, tree: &[Txn], applied: Zxid) -> Result<Done, String> {
         let Some(request) = self.queue.pop_front() else { return Ok(Done::Nothing) };
+        if self.damage.is_some() && !matches!(request, Request::ReplaceDamaged(_) | Request::Reload)
+        {
+            return Err(format!("a damaged disk is asked for: {request}"));
+        }
         Ok(Done::Answer(match request {
+            Request::ReplaceDamaged(epoch) => {
+                let (snapshots, queue) = (vec![(applied, tree.to_vec())], self.queue.clone());
+                *self =
+                    Disk { accepted: epoch, current: epoch, snapshots, queue, ..Disk::default() };
+                Input::DamagedReplaced(epoch)
+            }
             Request::Append(txn) => {
                 self.append(txn)?;
                 Input::Flushed(txn.zxid)

@@ -43,8 +43,13 @@ pub struct Scope {
 }
 
 fn bounds(depth: u32, crashes: u8, timeouts: u8, proposals: u8, elections: u8) -> Bounds {
-    let most = Spent { crashes, timeouts, proposals, elections };
+    let most = Spent { crashes, damages: 0, timeouts, proposals, elections };
     Bounds { depth, most, fine: false, failover: false, recovers: true }
+}
+
+/// Allows one crash that damages the server's files, in addition to `bounds`.
+fn with_damage(bounds: Bounds) -> Bounds {
+    Bounds { most: Spent { damages: 1, ..bounds.most }, ..bounds }
 }
 
 const SAME: [Written; 3] = [(1, &[(1, 1)]); 3];
@@ -123,6 +128,22 @@ pub fn all() -> Vec<Scope> {
             // Without them no election is due, and only an election may bring 3's history back.
             bounds: Bounds { recovers: false, ..bounds(20, 0, 0, 2, 3) },
             short_depth: 20,
+        },
+        Scope {
+            name: "damage",
+            about: "2 and 3 serve while 1 is behind, and one server's files may be damaged",
+            disks: BEHIND,
+            begin: Begin::Serving(TWO_AND_THREE),
+            bounds: with_damage(bounds(22, 1, 1, 1, 3)),
+            short_depth: 12,
+        },
+        Scope {
+            name: "promise",
+            about: "all three look for a leader, and one may lose the epoch that it has accepted",
+            disks: TAIL,
+            begin: Begin::Looking,
+            bounds: with_damage(bounds(21, 0, 1, 1, 3)),
+            short_depth: 12,
         },
         Scope {
             name: "votes",

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use oxkeeper_proto::quorum::{Notification, Packet, ServerState};
 use oxkeeper_proto::{Epoch, ServerId};
-use oxkeeper_zab::{Input, LinkId, Zab};
+use oxkeeper_zab::{Damage, Input, LinkId, Zab};
 
 use crate::disk::{Disk, Txn};
 use crate::driver::Hashed;
@@ -38,7 +38,8 @@ pub enum Event {
         /// Whether the server holds its clients, and suspects a silent leader.
         failover: bool,
     },
-    Crash,
+    /// The process ends, and its files may get this damage.
+    Crash(Option<Damage>),
     Input(Input),
     /// The tree behind SNAP has arrived.
     Tree(Vec<Txn>),

@@ -2,7 +2,7 @@
 
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::{PacketKind, ServerState};
-use oxkeeper_zab::{Input, LinkId};
+use oxkeeper_zab::{Damage, Input, LinkId};
 
 use crate::driver::Driver;
 use crate::election;
@@ -31,7 +31,9 @@ pub enum Step {
     Unreachable(ServerId),
     /// The process ends; what its disk has not carried out is lost.
     Crash(ServerId),
-    /// And begins again.
+    /// The process crashes, and its files cannot be loaded afterwards.
+    Damage(ServerId, Damage),
+    /// The process begins again.
     Start(ServerId),
     /// A learner hears nothing of its leader for too long; a leader nothing of all its learners.
     GiveUp(ServerId),
@@ -75,6 +77,7 @@ impl std::fmt::Display for Step {
             Step::Propose(id) => write!(f, "a client writes at {id}"),
             Step::Unreachable(id) => write!(f, "{id} cannot reach its leader"),
             Step::Crash(id) => write!(f, "{id} CRASHES"),
+            Step::Damage(id, damage) => write!(f, "{id} CRASHES, and loses its {damage:?}"),
             Step::Start(id) => write!(f, "{id} starts again"),
             Step::GiveUp(id) => write!(f, "{id} hears nothing for too long"),
             Step::Suspect(id) => write!(f, "{id} suspects its leader"),
@@ -150,6 +153,11 @@ impl World {
         let idle = server.vote.is_some() && server.disk.queue.is_empty() && !bounds.fine;
         if spent.crashes < most.crashes && !idle {
             steps.push(Step::Crash(id));
+        }
+        if spent.damages < most.damages {
+            steps.extend(
+                [Damage::History, Damage::HistoryAndPromise].map(|it| Step::Damage(id, it)),
+            );
         }
         // A leader that nobody is connected to has nothing else to wait for: its time is free.
         let deserted = zab.state() == ServerState::Leading && led.is_empty();
@@ -239,7 +247,11 @@ impl World {
             Step::Unreachable(id) => world.event(id, &Event::Input(Input::LeaderClosed), driver),
             Step::Crash(id) => {
                 world.spent.crashes += 1;
-                world.crash(id, bounds, driver)
+                world.crash(id, None, bounds, driver)
+            }
+            Step::Damage(id, damage) => {
+                world.spent.damages += 1;
+                world.crash(id, Some(damage), bounds, driver)
             }
             Step::Start(id) => world.start(id, bounds, driver),
             Step::GiveUp(id) => {
@@ -288,11 +300,17 @@ impl World {
 
     /// In the coarse grain a server starts again at once. One that is down differs from one that looks for
     /// a leader, and that elections leave out, in nothing that another server could notice.
-    fn crash(&mut self, id: ServerId, bounds: &Bounds, driver: &mut Driver) -> Held<()> {
+    fn crash(
+        &mut self,
+        id: ServerId,
+        damage: Option<Damage>,
+        bounds: &Bounds,
+        driver: &mut Driver,
+    ) -> Held<()> {
         self.close_learner_ends(|link| link.is_of(id));
         self.close_leader_ends(|link| link.is_led_by(id));
         self.votes.retain(|(from, to, _)| *from != id && *to != id);
-        self.event(id, &Event::Crash, driver)?;
+        self.event(id, &Event::Crash(damage), driver)?;
         if bounds.fine { Ok(()) } else { self.start(id, bounds, driver) }
     }
 }

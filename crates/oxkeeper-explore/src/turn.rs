@@ -1,8 +1,8 @@
 //! An event under way at one server: the driver between its core, its disk and its ports.
 
+use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
-use oxkeeper_proto::quorum::{Packet, PacketKind, ServerState};
-use oxkeeper_proto::{Epochs, ServerId};
+use oxkeeper_proto::quorum::{Packet, PacketKind, ServerState, ack_epoch_data};
 use oxkeeper_zab::{
     Config, DiskRequest, Effect, ElectionRequest, Failover, Input, Membership, Output, PortRequest,
     Zab,
@@ -49,8 +49,9 @@ impl Turn {
     pub fn run(&mut self, event: &Event) {
         match event {
             Event::Start { fine, failover } => self.start(*fine, *failover),
-            Event::Crash => {
-                let disk = std::mem::take(&mut self.server.disk);
+            Event::Crash(damage) => {
+                let mut disk = std::mem::take(&mut self.server.disk);
+                disk.damage = damage.or(disk.damage);
                 self.server = Server::new(self.server.id, disk);
                 self.server.disk.queue.clear();
             }
@@ -100,7 +101,7 @@ impl Turn {
             }
         };
         server.tree = tree;
-        let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
+        let epochs = server.disk.epochs();
         let mut out = Vec::new();
         let config = config(server.id, fine, failover);
         server.zab = Some(Zab::new(config, epochs, history, NOW_MS, &mut out));
@@ -249,6 +250,11 @@ impl Turn {
         let Server { id, disk, tree, announced, .. } = &self.server;
         let (kind, zxid) = (packet.known_kind()?, packet.zxid);
         let (name, what) = match kind {
+            // A damaged server saves no promise, so its ACKEPOCH must be one that does not count.
+            PacketKind::AckEpoch if disk.damage.is_some() => {
+                let counts = packet.data != Some(ack_epoch_data(None).into());
+                counts.then(|| ("ACKEPOCH".to_owned(), "its files are damaged".to_owned()))?
+            }
             PacketKind::AckEpoch if disk.accepted < *announced => {
                 ("ACKEPOCH".to_owned(), format!("acceptedEpoch is {}", disk.accepted))
             }

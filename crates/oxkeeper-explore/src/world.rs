@@ -21,6 +21,7 @@ use crate::server::{Event, Message, SERVERS, Seen, Sent, Server};
 #[allow(missing_docs)]
 pub struct Spent {
     pub crashes: u8,
+    pub damages: u8,
     pub timeouts: u8,
     pub proposals: u8,
     pub elections: u8,

@@ -10,6 +10,7 @@
 //! | [`outbox`] | bounds the data that waits to be written to a peer |
 //! | [`transfer`] | measures the progress of a learner's synchronization |
 //! | [`store`] | orders appends, epoch files, truncations, reloads and snapshots on the disk |
+//! | [`damaged`] | leaves damaged files alone until a leader's snapshot replaces them |
 //! | [`snapshot`] | writes a snapshot in steps while the tree changes |
 //! | `space` | watches the free disk space, reclaims it, and reports a shortage |
 //! | [`stream`] | encodes the tree for a learner in steps |
@@ -30,6 +31,7 @@
 //! This crate is internal to Oxkeeper, and its API may change in any release.
 
 pub mod backup;
+pub mod damaged;
 pub mod founding;
 pub mod loading;
 pub mod node;
@@ -43,6 +45,7 @@ pub mod store;
 pub mod stream;
 pub mod transfer;
 
+pub use damaged::DiskQueue;
 pub use loading::{LoadSettings, LoadedState, Milestone, load_at_start, load_state};
 pub use node::{Driver, Event, Node};
 pub use old_proposals::OldProposals;

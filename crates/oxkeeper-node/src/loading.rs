@@ -5,7 +5,7 @@ use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{Acl, Zxid};
 use oxkeeper_state::{Options, State, StateDatabase};
 use oxkeeper_storage::purge::urgent;
-use oxkeeper_storage::{Disk, LoadOptions, LoggedTxn, StorageError, is_disk_full, load};
+use oxkeeper_storage::{Damage, Disk, LoadOptions, LoggedTxn, StorageError, is_disk_full, load};
 use oxkeeper_zab::{History, Proposal};
 
 use crate::store::StoreSettings;
@@ -28,6 +28,8 @@ pub struct LoadedState {
     pub state: State,
     /// The last logged zxid and the newest proposals.
     pub history: History,
+    /// Set if the files are damaged. The state and the history are then empty.
+    pub damage: Option<Damage>,
     /// The log on disk is known to have no gap from this zxid to its end.
     pub contiguous_from: Zxid,
     /// The caller must write a snapshot before it serves.
@@ -131,9 +133,19 @@ pub fn load_state<D: Disk>(
         state.note_snapshot_end(end);
     }
     state.set_last_zxid(loaded.last_zxid);
+    let damage = loaded.damage.as_ref().map(|damage| match damage.has_accepted_epoch {
+        true => oxkeeper_zab::Damage::History,
+        false => oxkeeper_zab::Damage::HistoryAndPromise,
+    });
     Ok(LoadedState {
         state,
-        history: History { last_zxid: loaded.last_zxid, recent, lost_tail: loaded.lost_tail },
+        history: History {
+            last_zxid: loaded.last_zxid,
+            recent,
+            lost_tail: loaded.lost_tail,
+            damage,
+        },
+        damage: loaded.damage,
         contiguous_from: loaded.contiguous_from,
         needs_snapshot: loaded.needs_snapshot,
         replayed: loaded.replayed,

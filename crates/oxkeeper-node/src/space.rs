@@ -42,6 +42,18 @@ pub(crate) enum Urgency {
     Rescue,
 }
 
+/// The room that a leader's snapshot needs if no old file may be removed for it. `uncompressed` is
+/// its size without compression.
+pub(crate) fn room_beside_old_files<D: Disk>(
+    disk: &D,
+    settings: &StoreSettings,
+    uncompressed: u64,
+) -> Room {
+    let is_plain = settings.snapshot.compression == Compression::None;
+    let spare = disk.space(Dir::Snapshots).map_or(0, unit) / 4;
+    Room { bytes: if is_plain { uncompressed } else { 0 }, spare }
+}
+
 /// The state of a server's disks. All sizes are in bytes.
 pub(crate) struct SpaceKeeper<D: Disk> {
     disk: D,

@@ -9,12 +9,14 @@ use oxkeeper_proto::{Epoch, Epochs, Zxid};
 use oxkeeper_replica::guard::Mode;
 use oxkeeper_replica::lineage::has_client_znodes;
 use oxkeeper_replica::{ClientPortSettings, Now, Replica, ReplicaConfig, Shared};
+use oxkeeper_state::State;
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_storage::identity::{self, RecoveryRequest, Stored};
 use oxkeeper_storage::snapshot_reader::snapshot_files;
 use oxkeeper_storage::{ClosedDirectory, Dir, Disk, RollPolicy, StorageError};
 use oxkeeper_zab::{IdentityAtStart, Membership};
 
+use crate::damaged::{DamagedStore, DiskQueue};
 use crate::loading::LoadedState;
 use crate::node::Node;
 use crate::snapshot::{Purpose, SnapshotJob};
@@ -42,6 +44,15 @@ pub struct NodeSettings {
     pub random: Box<dyn FnMut() -> u64 + Send>,
 }
 
+impl NodeSettings {
+    fn share(&self, state: State) -> Arc<Shared> {
+        let shared = Shared::new(state, self.clients.clone(), self.watch_seed);
+        shared.guard.set_memory_limit(self.store.memory_bytes);
+        shared.guard.set_mode(self.guard);
+        Arc::new(shared)
+    }
+}
+
 /// The parts of a server that is ready for its first event.
 #[derive(Debug)]
 pub struct Started<D: Disk> {
@@ -50,7 +61,7 @@ pub struct Started<D: Disk> {
     /// The node that runs the replica.
     pub node: Node,
     /// The disk queue.
-    pub store: Store<D>,
+    pub store: DiskQueue<D>,
     /// The stored epochs of an ensemble member, or `None` for a standalone server.
     pub epochs: Option<Epochs>,
 }
@@ -62,6 +73,9 @@ pub fn start<D: Disk>(
     settings: NodeSettings,
     now: Now,
 ) -> Result<Started<D>, StorageError> {
+    if let Some(epochs) = loaded.damage.as_ref().map(|damage| damage.epochs) {
+        return start_damaged(disk, loaded, epochs, settings, now);
+    }
     let LoadedState {
         mut state,
         mut history,
@@ -73,9 +87,8 @@ pub fn start<D: Disk>(
         log_tail,
         ..
     } = loaded;
-    let NodeSettings { store, clients, replica, mut zab, guard, watch_seed, mut random } = settings;
     let is_unnumbered = history.last_zxid == Zxid::ZERO && history.lost_tail.is_none();
-    if zab.is_some() && is_unnumbered && has_client_znodes(&state) {
+    if settings.zab.is_some() && is_unnumbered && has_client_znodes(&state) {
         // Scripts restore a downloaded snapshot as `snapshot.0`. Peers take zxid 0 for an empty
         // member, so this tree continues like a standalone server's, with a zxid of epoch 0.
         history.last_zxid = FIRST_ZXID;
@@ -84,9 +97,8 @@ pub fn start<D: Disk>(
         needs_snapshot = true;
     }
     let directory = ClosedDirectory::new(disk.clone());
-    let shared = Arc::new(Shared::new(state, clients, watch_seed));
-    shared.guard.set_memory_limit(store.memory_bytes);
-    shared.guard.set_mode(guard);
+    let shared = settings.share(state);
+    let NodeSettings { store, replica, mut zab, mut random, .. } = settings;
     let mut space = SpaceKeeper::new(
         disk.clone(),
         shared.clone(),
@@ -133,6 +145,7 @@ pub fn start<D: Disk>(
     };
     let roll = RollPolicy::new(store.roll, snapshot_bytes, random());
     let store = Store::new(disk, store, found, shared.clone(), space, roll, random)?;
+    let store = DiskQueue::Open(Box::new(store));
     let mut outputs = Vec::new();
     let replica = match (zab, epochs) {
         (Some(mut zab), Some(epochs)) => {
@@ -146,6 +159,33 @@ pub fn start<D: Disk>(
     Ok(Started { shared, node: Node::new(replica, outputs), store, epochs })
 }
 
+/// Assembles a member whose files are damaged. It changes no file.
+fn start_damaged<D: Disk>(
+    disk: D,
+    LoadedState { state, history, .. }: LoadedState,
+    epochs: Epochs,
+    settings: NodeSettings,
+    now: Now,
+) -> Result<Started<D>, StorageError> {
+    let shared = settings.share(state);
+    let NodeSettings { store, replica, zab, mut random, .. } = settings;
+    let mut zab = zab.expect("only a member starts with damaged files");
+    let fresh = EnsembleId(random());
+    let stored = stored_identity(&disk, fresh, None)?;
+    zab.members.identity = Some(IdentityAtStart { stored, fresh, recover: false });
+    let store = DiskQueue::Damaged(Box::new(DamagedStore {
+        disk,
+        settings: store,
+        shared: shared.clone(),
+        history: history.clone(),
+        identity: None,
+        random: Some(random),
+    }));
+    let mut outputs = Vec::new();
+    let replica = Replica::member(shared.clone(), replica, zab, epochs, history, now, &mut outputs);
+    Ok(Started { shared, node: Node::new(replica, outputs), store, epochs: Some(epochs) })
+}
+
 /// Whether the directory is as `oxkeeper backup restore` writes it, and has had no leader since.
 /// A leader would have raised the `current` epoch, and a member's own snapshots name the members.
 fn is_restored<D: Disk>(disk: &D, shared: &Shared, current: Epoch) -> Result<bool, StorageError> {
@@ -154,18 +194,16 @@ fn is_restored<D: Disk>(disk: &D, shared: &Shared, current: Epoch) -> Result<boo
         && snapshot_files(disk)?.last().is_some_and(|(oldest, _)| oldest.epoch() == current))
 }
 
-/// Reads the ensemble id and any pending request of `oxkeeper recover` into `members`.
+/// Reads the ensemble id.
 ///
 /// A directory that was `restored` in an epoch begins another history, so it proposes an id of its
 /// own. Otherwise its high epoch would let it replace the data of members that were not restored.
-fn read_identity<D: Disk>(
+fn stored_identity<D: Disk>(
     disk: &D,
     fresh: EnsembleId,
     restored: Option<Epoch>,
-    now: Now,
-    members: &mut Membership,
-) -> Result<(), StorageError> {
-    let stored = match identity::read(disk)? {
+) -> Result<Identity, StorageError> {
+    Ok(match identity::read(disk)? {
         Stored::Identity(identity) => identity,
         Stored::Missing => restored.map_or_else(Identity::default, |epoch| Identity {
             id: EnsembleId(fresh.0.max(1)),
@@ -180,7 +218,18 @@ fn read_identity<D: Disk>(
             );
             Identity::default()
         }
-    };
+    })
+}
+
+/// Reads the ensemble id and any pending request of `oxkeeper recover` into `members`.
+fn read_identity<D: Disk>(
+    disk: &D,
+    fresh: EnsembleId,
+    restored: Option<Epoch>,
+    now: Now,
+    members: &mut Membership,
+) -> Result<(), StorageError> {
+    let stored = stored_identity(disk, fresh, restored)?;
     let request = identity::read_request(disk, now.wall_ms)?;
     if request == RecoveryRequest::Expired {
         tracing::error!(

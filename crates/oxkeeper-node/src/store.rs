@@ -12,8 +12,8 @@ use std::time::Duration;
 use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_replica::{Input, Shared};
 use oxkeeper_storage::{
-    Disk, FileState, Inventory, LogOptions, OnLostTail, Preallocation, Purger, RollPolicy,
-    RollSettings, Space, StorageError, Synced, TxnLog, WatermarkSync, identity, names,
+    Disk, FileState, Inventory, LogOptions, OnDamage, OnLostTail, Preallocation, Purger,
+    RollPolicy, RollSettings, Space, StorageError, Synced, TxnLog, WatermarkSync, identity, names,
 };
 use oxkeeper_zab::{DiskRequest, HistoryRelation, Input as Z};
 
@@ -374,6 +374,7 @@ impl<D: Disk> Store<D> {
                 answer(Z::CurrentEpochSaved(epoch));
             }
             DiskRequest::SaveSnapshot => self.save_snapshot(done)?,
+            DiskRequest::ReplaceDamaged(_) => unreachable!("an open directory is not damaged"),
             DiskRequest::Truncate(zxid) => match self.log.truncate(zxid, self.relation) {
                 Ok(_) => self.reload(done)?,
                 Err(error @ StorageError::CannotTruncate { .. }) => {
@@ -427,6 +428,8 @@ impl<D: Disk> Store<D> {
         // A load removes temporary files, and may shorten the newest log.
         self.log.prepare_reload()?;
         let mut settings = self.settings.load;
+        // Damage ends the server, and its next start deals with it.
+        settings.options.on_damage = OnDamage::Refuse;
         if settings.options.on_lost_tail == OnLostTail::Accept {
             // The operator has accepted only the loss that the start has found.
             settings.options.on_lost_tail = OnLostTail::Report;

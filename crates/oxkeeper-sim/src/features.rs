@@ -76,6 +76,8 @@ pub enum Feature {
     /// ACLs have the inheritance marker. The members without extensions of `KeeperMixed` ignore it,
     /// as Apache ZooKeeper does.
     InheritedAcls,
+    /// Files that a start needs are damaged, also while other members lag or are cut off.
+    Damage,
 }
 
 impl Feature {
@@ -111,6 +113,7 @@ impl Feature {
         (Feature::LongInitLimit, "long-init-limit", 7),
         (Feature::ChangedTimeouts, "changed-timeouts", 7),
         (Feature::InheritedAcls, "inherited-acls", 30),
+        (Feature::Damage, "damage", 12),
     ];
 
     /// The feature with this name, or an error that lists the names.
@@ -142,6 +145,7 @@ impl Feature {
             | Feature::ElectionHold
             | Feature::KeeperMixed
             | Feature::LongInitLimit
+            | Feature::Damage
             | Feature::LeaderTimeout => !shape.is_standalone(),
             Feature::InMemoryObservers | Feature::ObserverMasters => shape.may_have_observers(),
             Feature::Recover => !shape.is_standalone() && shape.joiners.is_none(),
@@ -201,6 +205,7 @@ impl Features {
                 Feature::Controls => Rng::new(seed.rotate_left(37) ^ !STREAM).below(100),
                 Feature::SmallDisks => Rng::new(seed.rotate_left(39) ^ !STREAM).below(100),
                 Feature::InheritedAcls => Rng::new(seed.rotate_left(13) ^ !STREAM).below(100),
+                Feature::Damage => Rng::new(seed.rotate_left(5) ^ !STREAM).below(100),
                 Feature::Flow => Rng::new(seed ^ crate::flow::STREAM).below(100),
                 Feature::Uploads => Rng::new(!seed ^ STREAM).below(100),
                 Feature::ElectionHold | Feature::LeaderTimeout => failover_rng.below(100),

@@ -224,6 +224,7 @@ impl Plan {
         if plan.features.has(Feature::GreyFaults) {
             grey::plan::adjust_plan(seed, &mut plan);
         }
+        plan.disk.may_corrupt |= plan.features.has(Feature::Damage) && plan.disk.force_sync;
         if plan.shape.joiners.is_some() {
             // The operator. A disk that breaks its promises while others go is one fault too many.
             plan.clients += 1;
@@ -242,6 +243,9 @@ impl Plan {
         plan.strikes = schedule::draw(seed, &mut rng, &plan);
         if plan.features.has(Feature::BackupFaults) {
             uploads::faults::add_strikes(seed, &mut plan);
+        }
+        if plan.features.has(Feature::Damage) {
+            crate::disk::damage::add_strikes(seed, &mut plan);
         }
         if plan.features.has(Feature::GreyFaults) {
             grey::plan::add_strikes(seed, &mut plan);

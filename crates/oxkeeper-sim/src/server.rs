@@ -283,11 +283,22 @@ impl World<'_> {
             self.cluster.servers[server].disk.set_crash_point(nth);
         }
         self.vary_space(server);
-        let loaded = self.cluster.load(server);
+        let files = self.cluster.files_if_corrupt(server);
+        self.cluster.servers[server].trust.damaged_files = None;
+        let loaded = self.load(server);
+        let damage = loaded.as_ref().ok().and_then(|loaded| loaded.damage.clone());
         if let Ok(loaded) = &loaded
             && !self.cluster.servers[server].disk.has_lost_power()
         {
-            if storage::is_mixture(&self.cluster, &self.ledger, server, loaded) {
+            let replacement = self.cluster.servers[server].trust.replacement;
+            if let Some(damage) = &damage {
+                self.note(|| format!("s{} finds damage: {}", server + 1, damage.description));
+                self.cluster.servers[server].trust.damaged_files = files;
+            } else if let Some((epoch, last)) = replacement {
+                self.note_replaced(server, epoch, last);
+            }
+            if damage.is_none() && storage::is_mixture(&self.cluster, &self.ledger, server, loaded)
+            {
                 self.cluster.servers[server].trust.given_up = true;
                 overheard::take();
                 self.after(300_000, Event::Restart { server });
@@ -302,7 +313,13 @@ impl World<'_> {
         let started = loaded.and_then(|loaded| self.start(server, loaded));
         self.follow_new_snapshots(server, snapshots);
         warnings::check_overheard(&self.cluster, &self.ledger, server)?;
-        if started.is_ok() {
+        if let Some(damage) = damage.filter(|_| started.is_ok()) {
+            // The promises of this server still bind it, whatever its files say.
+            let trust = &mut self.cluster.servers[server].trust;
+            (trust.accepted, trust.current) = (accepted, current);
+            storage::check_promise(&self.cluster, server, &damage)?;
+            self.check_untouched(server)?;
+        } else if started.is_ok() {
             storage::check_epochs(
                 &self.cluster,
                 &self.ledger,

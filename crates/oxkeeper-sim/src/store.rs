@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_node::{
-    Done, LoadSettings, LoadedState, Op, SnapshotJob, SnapshotSettings, SnapshotStep, StepSize,
-    Store, StoreSettings, load_state,
+    DiskQueue, Done, LoadSettings, LoadedState, Op, SnapshotJob, SnapshotSettings, SnapshotStep,
+    StepSize, StoreSettings, load_state,
 };
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::guard::Level;
 use oxkeeper_replica::{Input, Shared, StateId};
 use oxkeeper_state::Options;
 use oxkeeper_storage::{
-    Dir, Disk, EpochPreparer, FileState, Inventory, LoadOptions, LogOptions, OnLostTail,
+    Dir, Disk, EpochPreparer, FileState, Inventory, LoadOptions, LogOptions, OnDamage, OnLostTail,
     Preallocation, PurgeJob, PurgeStep, RollSettings, StorageError, WatermarkSync,
 };
 use oxkeeper_zab::{DiskRequest, Input as Z, LogRead, Membership};
@@ -52,8 +52,9 @@ struct Finishing {
 /// The store, and what waits for it.
 #[derive(Debug)]
 pub struct Queue {
-    store: Store<CrashingDisk>,
-    mark: WatermarkSync<CrashingDisk>,
+    store: DiskQueue<CrashingDisk>,
+    /// `None` while the directory is damaged.
+    mark: Option<WatermarkSync<CrashingDisk>>,
     epochs: EpochPreparer<CrashingDisk>,
     waiting: VecDeque<Job>,
     /// Being carried out.
@@ -80,8 +81,8 @@ pub struct Queue {
 
 impl Queue {
     /// Nothing to do.
-    pub fn new(store: Store<CrashingDisk>) -> Result<Queue, StorageError> {
-        let mark = store.watermark_sync()?;
+    pub fn new(mut store: DiskQueue<CrashingDisk>) -> Result<Queue, StorageError> {
+        let mark = store.open().map(|store| store.watermark_sync()).transpose()?;
         Ok(Queue {
             epochs: EpochPreparer::new(store.disk()),
             store,
@@ -102,7 +103,15 @@ impl Queue {
 
     /// Last zxid handed over for the log.
     pub fn appended(&self) -> oxkeeper_proto::Zxid {
-        self.store.appended()
+        match &self.store {
+            DiskQueue::Open(store) => store.appended(),
+            DiskQueue::Damaged(_) => Zxid::ZERO,
+        }
+    }
+
+    /// Whether the directory is damaged, and not replaced yet.
+    pub fn is_damaged(&self) -> bool {
+        matches!(self.store, DiskQueue::Damaged(_))
     }
 
     /// Since when an append is being carried out, in ms of the monotonic clock.
@@ -123,7 +132,7 @@ fn phase(op: &Op<CrashingDisk>) -> Phase {
     match op {
         Op::Request(DiskRequest::Append(_)) => Phase::Append,
         Op::Request(DiskRequest::Truncate(_) | DiskRequest::TruncateLog(_)) => Phase::Cut,
-        Op::Request(DiskRequest::SaveSnapshot) => Phase::Adoption,
+        Op::Request(DiskRequest::SaveSnapshot | DiskRequest::ReplaceDamaged(_)) => Phase::Adoption,
         Op::Request(DiskRequest::Reload) => Phase::Reload,
         Op::Request(_) => Phase::Epoch,
         Op::RollLog => Phase::Roll,
@@ -175,11 +184,6 @@ impl Cluster {
         }
     }
 
-    /// Loads a server's directory.
-    pub fn load(&self, server: usize) -> Result<LoadedState, StorageError> {
-        load_state(&self.servers[server].disk, &self.store_settings().load, &|_| {})
-    }
-
     fn shared(&self, server: usize) -> Option<Arc<Shared>> {
         self.servers[server].process.as_ref().map(|process| process.shared.clone())
     }
@@ -191,6 +195,16 @@ impl Cluster {
 }
 
 impl World<'_> {
+    /// Loads a server's directory for a start.
+    pub fn load(&self, server: usize) -> Result<LoadedState, StorageError> {
+        let mut settings = self.cluster.store_settings().load;
+        let is_member = !self.cluster.runs_standalone(server);
+        if is_member && self.ledger.can_agree(&self.cluster, |id| id != server as i64 + 1) {
+            settings.options.on_damage = OnDamage::Report;
+        }
+        load_state(&self.cluster.servers[server].disk, &settings, &|_| {})
+    }
+
     fn queue(&mut self, server: usize) -> Option<&mut Queue> {
         self.cluster.servers[server].process.as_mut().map(|process| &mut process.queue)
     }
@@ -257,6 +271,8 @@ impl World<'_> {
             self.check_op(server, op)?;
         }
         let replaces = busy.iter().any(|op| matches!(phase(op), Phase::Cut | Phase::Adoption));
+        let heals = matches!(busy[..], [Op::Request(DiskRequest::ReplaceDamaged(_))]);
+        self.check_untouched(server)?;
         let files = busy.iter().all(is_append).then(|| self.cluster.history_files(server));
         let publishes = busy.iter().any(|op| matches!(op, Op::Publish { .. }));
         // A small disk may also write a snapshot at once, to make room for the log.
@@ -276,6 +292,9 @@ impl World<'_> {
         warnings::check_overheard(&self.cluster, &self.ledger, server)?;
         if !self.survives(server, result, "disk queue")? {
             return Ok(());
+        }
+        if heals {
+            self.check_old_files_kept(server)?;
         }
         kept::check_reclaimed(
             &self.cluster,
@@ -315,10 +334,10 @@ impl World<'_> {
     ) -> Result<Option<FileState>, Violation> {
         let (Some(queue), mut all) = (self.queue(server), Vec::new()) else { return Ok(None) };
         // The log thread does this between two operations.
-        if queue.finishing.is_some() {
+        let Some(store) = queue.store.open().filter(|_| queue.finishing.is_none()) else {
             return Ok(None);
-        }
-        let result = queue.store.check_files(inventory, &mut |done| all.push(done));
+        };
+        let result = store.check_files(inventory, &mut |done| all.push(done));
         warnings::check_overheard(&self.cluster, &self.ledger, server)?;
         if !self.survives(server, result, "check of the files")? {
             return Ok(None);
@@ -332,7 +351,7 @@ impl World<'_> {
     fn begin_preallocation(&mut self, server: usize) -> Result<(), Violation> {
         let now = Duration::from_millis(self.cluster.clocks(server).mono_ms);
         let Some(queue) = self.queue(server) else { return Ok(()) };
-        match queue.store.prepare(now) {
+        match queue.store.open().map_or(Ok(None), |store| store.prepare(now)) {
             Ok(None) => Ok(()),
             Ok(job) => {
                 queue.preallocation = job;
@@ -415,7 +434,10 @@ impl World<'_> {
         let publishes = matches!(ops.first(), Some(Op::Publish { .. }));
         let backup = queue.backup.running.take_if(|_| publishes);
         let mut all = Vec::new();
-        let result = queue.store.execute(ops, &mut |done| all.push(done));
+        let mut result = queue.store.execute(ops, &mut |done| all.push(done));
+        if let Some(store) = queue.store.open().filter(|_| queue.mark.is_none()) {
+            result = result.and(store.watermark_sync().map(|mark| queue.mark = Some(mark)));
+        }
         queue.published = backup.zip(all.iter().find_map(|done| match done {
             Done::Published { name, .. } => Some(name.clone()),
             _ => None,
@@ -448,6 +470,13 @@ impl World<'_> {
                     self.cluster.servers[server].attic = Attic::of(disk, durable, zxid);
                 }
                 Some(UnderWay::Adoption(zxid))
+            }
+            Op::Request(DiskRequest::ReplaceDamaged(epoch)) => {
+                let shared = self.cluster.shared(server);
+                let zxid = shared.map_or(Zxid::ZERO, |shared| shared.state.read().last_zxid());
+                self.cluster.servers[server].attic = Attic::default();
+                self.cluster.servers[server].trust.replacement = Some((*epoch, zxid));
+                None
             }
             _ => None,
         };
@@ -528,6 +557,12 @@ impl World<'_> {
                 self.ledger.deliveries.adopted(server, last.unwrap_or_default());
                 self.forget_loss(server);
             }
+            Input::Zab(Z::DamagedReplaced(epoch)) => {
+                let shared = self.cluster.shared(server);
+                let last = shared.map_or(Zxid::ZERO, |shared| shared.state.read().last_zxid());
+                self.ledger.deliveries.adopted(server, last);
+                self.note_replaced(server, *epoch, last);
+            }
             Input::Reloaded(_, history) => {
                 self.cluster.servers[server].durable = history.last_zxid;
                 self.ledger.deliveries.loaded(server, history.last_zxid);
@@ -595,7 +630,8 @@ impl World<'_> {
         self.after_for(server, 1_000_000, Due::SyncMark);
         self.cluster.servers[server].disk.enter(Phase::Mark);
         let Some(queue) = self.queue(server) else { return Ok(()) };
-        let result = queue.mark.sync().and_then(|_| queue.epochs.prepare());
+        let Some(mark) = &queue.mark else { return Ok(()) };
+        let result = mark.sync().and_then(|_| queue.epochs.prepare());
         self.survives(server, result, "sync of the mark").map(|_| ())
     }
 
@@ -609,8 +645,8 @@ impl World<'_> {
         self.cluster.servers[server].disk.enter(Phase::Purge);
         let files = self.cluster.history_files(server);
         let (data, mut all) = (self.cluster.servers[server].disk.space(Dir::Snapshots), Vec::new());
-        let Some(queue) = self.queue(server) else { return Ok(()) };
-        let result = queue.store.poll_space(data, &mut |done| all.push(done));
+        let Some(store) = self.queue(server).and_then(|it| it.store.open()) else { return Ok(()) };
+        let result = store.poll_space(data, &mut |done| all.push(done));
         if !self.survives(server, result, "look at the free space")? {
             return Ok(());
         }
@@ -634,7 +670,11 @@ impl World<'_> {
         let max_files = self.rng.between(1, 3) as usize;
         self.cluster.servers[server].disk.enter(Phase::Purge);
         let Some(queue) = self.queue(server) else { return Ok(()) };
-        let mut job = queue.purge.take().unwrap_or_else(|| queue.store.purger().job(3));
+        let Some(store) = queue.store.open() else {
+            self.after_for(server, 1_000_000, Due::Purge);
+            return Ok(());
+        };
+        let mut job = queue.purge.take().unwrap_or_else(|| store.purger().job(3));
         let mut result = Ok(());
         match job.step(max_files) {
             Ok(PurgeStep::More) => {
@@ -664,7 +704,7 @@ impl World<'_> {
             return;
         }
         let LogRead { link, from, to } = read;
-        let old = self.queue(server).map(|queue| queue.store.old_proposals());
+        let old = self.queue(server).and_then(|queue| Some(queue.store.open()?.old_proposals()));
         let proposals = old.and_then(|old| old.read(from, to));
         self.summary.log_reads += u64::from(proposals.is_some());
         self.zab_input(server, Z::LogRead { link, proposals });

@@ -9,7 +9,7 @@ pub(crate) mod agent;
 pub(crate) mod clone;
 pub mod faults;
 pub(crate) mod faulty_store;
-mod member;
+pub mod member;
 mod operator;
 #[cfg(test)]
 mod scripts;

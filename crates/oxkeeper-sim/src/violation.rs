@@ -126,6 +126,8 @@ pub enum Rule {
     /// history as it was, says what is missing, or refuses with the name of the file: see
     /// `check::storage`.
     Storage,
+    /// A damaged member changes no file before a leader synchronizes it, and then keeps them all.
+    Untouched,
     /// Once the faults are over, everyone serves and agrees in bounded time.
     Liveness,
     /// A production `assert!` has failed, or something has panicked.

@@ -85,6 +85,12 @@ fn shared_notifications_and_short_pipelines_keep_every_order() {
 }
 
 #[test]
+fn damaged_members_rejoin_and_lose_nothing() {
+    let wishes = Wishes { features: [Feature::Damage].into(), ..without_grey_faults() };
+    run_until_events(0..6, &wishes, &["damaged files replaced"]);
+}
+
+#[test]
 fn small_disks_are_reclaimed_and_lose_nothing() {
     let wishes = Wishes { features: [Feature::SmallDisks].into(), ..without_grey_faults() };
     let events = ["disk space reclaimed down to one snapshot"];

@@ -12,6 +12,7 @@ use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
 use crate::capabilities::LeaderCapabilities;
 use crate::clients::Clients;
+use crate::damaged::Damaged;
 use crate::election::At;
 use crate::error::Lost;
 use crate::history::{CommittedLog, HistorySummary};
@@ -33,6 +34,8 @@ pub enum DiskAnswer {
     CurrentEpoch(Epoch),
     Identity,
     Snapshot,
+    DamagedReplaced(Epoch),
+    NoRoomToReplace,
     Reloaded(History),
     LogTruncated(Zxid),
     TruncateFailed,
@@ -82,6 +85,8 @@ pub struct Core {
     pub log: CommittedLog,
     /// See [`History::lost_tail`].
     pub lost_tail: Option<Zxid>,
+    /// Set from a start with [`History::damage`] until a leader's snapshot has replaced the files.
+    pub damaged: Option<Damaged>,
     /// `Some` while this observer keeps its history only in memory. The value is the currentEpoch
     /// that is still on disk.
     in_memory: Option<Epoch>,
@@ -90,8 +95,8 @@ pub struct Core {
     /// True if the tree came from a leader's snapshot and may still hold parts of transactions that
     /// have not been applied yet.
     pub fuzzy: bool,
-    /// Set if a TRUNC has failed or a DIFF was too large. This server then reports zxid 0 to its
-    /// leader in order to get a SNAP, but still votes with its real history.
+    /// Set if a TRUNC has failed, a DIFF was too large or the files are damaged. This server then
+    /// reports zxid 0 to its leader in order to get a SNAP. Its vote names its real history.
     pub needs_snapshot: bool,
     /// See [`crate::Zab::expiry_start_ms`].
     pub expiry_start_ms: u64,
@@ -123,6 +128,7 @@ impl Hash for Core {
             unflushed,
             log,
             lost_tail,
+            damaged,
             in_memory,
             has_unsaved_tree,
             fuzzy,
@@ -144,7 +150,7 @@ impl Hash for Core {
             hold_ends_ms: _,
         } = self;
         (members, identities, fuzzy, leader.move_records, clients, sessions_only_at).hash(hasher);
-        (accepted, current, seen_epoch, histories, marks, unflushed, log).hash(hasher);
+        (accepted, current, seen_epoch, histories, marks, unflushed, log, damaged).hash(hasher);
         (lost_tail, in_memory, has_unsaved_tree, needs_snapshot, truncating, disk_pending)
             .hash(hasher);
     }
@@ -152,11 +158,19 @@ impl Hash for Core {
 
 impl Core {
     /// Builds the state from the contents of the disk.
-    pub fn new(mut config: Config, epochs: Epochs, history: History, now_ms: u64) -> Core {
+    pub fn new(mut config: Config, mut epochs: Epochs, history: History, now_ms: u64) -> Core {
         assert!(
             epochs.current <= epochs.accepted,
             "the driver refuses such epoch files: {epochs:?}"
         );
+        let damaged = history.damage.map(|damage| Damaged::new(damage, &config, now_ms));
+        if damaged.is_some() {
+            assert!(history.lost_tail.is_some(), "a damaged member has lost its history");
+            // The files may be the only copy of the data. Peers would take epoch 0 for an empty
+            // member, and might found an ensemble without that data.
+            epochs = Epochs { accepted: epochs.accepted.max(1), current: epochs.current.max(1) };
+            config.members.has_znodes = true;
+        }
         let has_transactions = Zxid::ZERO < history.last_zxid || history.lost_tail.is_some();
         let identities =
             Identities::new(config.members.identity.take(), epochs.current, has_transactions);
@@ -184,10 +198,11 @@ impl Core {
             now_ms,
             log: CommittedLog::default(),
             lost_tail: None,
+            damaged,
             in_memory: None,
             has_unsaved_tree: false,
             fuzzy: false,
-            needs_snapshot: false,
+            needs_snapshot: damaged.is_some(),
             expiry_start_ms: 0,
             hold_ends_ms: 0,
             leader: LeaderCapabilities::default(),
@@ -550,6 +565,17 @@ impl Core {
                 self.needs_snapshot = false;
                 // The leader's complete history is durable here, so nothing is missing any more.
                 self.lost_tail = None;
+            }
+            DiskAnswer::DamagedReplaced(epoch) => {
+                (self.accepted, self.current) = (epoch, epoch);
+                (self.damaged, self.lost_tail) = (None, None);
+                (self.has_unsaved_tree, self.needs_snapshot) = (false, false);
+            }
+            DiskAnswer::NoRoomToReplace => {
+                self.damaged
+                    .as_mut()
+                    .expect("only damaged files are replaced")
+                    .lack_room(self.now_ms);
             }
             DiskAnswer::Reloaded(ref history) => {
                 let before = self.lost_tail;

@@ -97,6 +97,8 @@ pub struct Election {
     fast: bool,
     /// See [`Self::set_abstains`].
     abstains: bool,
+    /// See [`Self::await_all_until`].
+    awaits_all_until_ms: u64,
     /// The current round, which Apache ZooKeeper calls the logical clock.
     clock: i64,
     /// See [`Self::rejoin`].
@@ -148,6 +150,7 @@ impl Election {
     pub fn hash<H: Hasher>(&self, looking: bool, hasher: &mut H) {
         let Election {
             abstains,
+            awaits_all_until_ms,
             clock,
             rejoins,
             initial,
@@ -172,7 +175,7 @@ impl Election {
             foreign_answers: _,
         } = self;
         (abstains, clock, rejoins, links, unheard, early, askers, silent, founding).hash(hasher);
-        let timers = (wait_ms, resend_at_ms, settled_at_ms, broadcast_at_ms);
+        let timers = (wait_ms, resend_at_ms, settled_at_ms, broadcast_at_ms, awaits_all_until_ms);
         looking.then_some((initial, proposal, received, outside, timers)).hash(hasher);
     }
 
@@ -242,6 +245,12 @@ impl Election {
     /// voter abstains after stepping down, or if its log has lost acknowledged transactions.
     pub fn set_abstains(&mut self, abstains: bool) {
         self.abstains = abstains;
+    }
+
+    /// Until `until_ms`, this server joins a leader only if each other voter names it or abstains.
+    /// Any other voter may be a prospective leader that counts a promise which this server has lost.
+    pub fn await_all_until(&mut self, until_ms: u64) {
+        self.awaits_all_until_ms = until_ms;
     }
 
     /// Sets the identity that notifications carry from now on.
@@ -542,7 +551,7 @@ impl Election {
         match ServerState::from_code(n.state)? {
             ServerState::Looking => self.on_looking(at, from, vote, out),
             ServerState::Observing => None,
-            state => self.on_settled(members, from, Entry { vote, state }).or_else(|| {
+            state => self.on_settled(at, from, Entry { vote, state }).or_else(|| {
                 // This may be the last vote for which a fast election was waiting.
                 let is_awaited = self.fast && self.settled_at_ms.is_some();
                 if is_awaited && vote == self.own_vote() { self.decide(at) } else { None }
@@ -600,8 +609,16 @@ impl Election {
     }
 
     /// Handles a FOLLOWING or LEADING voter's vote. Returns the vote if a quorum names that leader.
-    fn on_settled(&mut self, members: &Membership, from: ServerId, entry: Entry) -> Option<Vote> {
+    fn on_settled(&mut self, at: At<'_>, from: ServerId, entry: Entry) -> Option<Vote> {
+        let At { members, now_ms } = at;
         let vote = entry.vote;
+        let (me, askers) = (self.me, &self.askers);
+        let awaits_all = now_ms < self.awaits_all_until_ms;
+        let suffice = |agrees: &dyn Fn(ServerId) -> bool| {
+            let does_not_rival = |id| id == me || agrees(id) || askers.contains(&id);
+            members.is_quorum_of_either(agrees)
+                && (!awaits_all || members.voters().all(does_not_rival))
+        };
         let known = |table: &BTreeMap<ServerId, Entry>| {
             if vote.leader == self.me {
                 return self.clock == vote.round;
@@ -622,7 +639,7 @@ impl Election {
                     _ => other.vote.leader == vote.leader,
                 })
             };
-            if members.is_quorum_of_either(agrees) && known(&self.received) {
+            if suffice(&agrees) && known(&self.received) {
                 return Some(vote);
             }
         }
@@ -633,7 +650,7 @@ impl Election {
                 other.vote.leader == vote.leader && other.vote.peer_epoch == vote.peer_epoch
             })
         };
-        if members.is_quorum_of_either(agrees) && known(&self.outside) {
+        if suffice(&agrees) && known(&self.outside) {
             self.clock = vote.round;
             return Some(vote);
         }

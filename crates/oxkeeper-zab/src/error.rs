@@ -158,6 +158,8 @@ pub enum Lost {
          server will ask for a snapshot"
     )]
     TruncateFailed(ServerId),
+    #[error("the disk has no room for the leader's snapshot next to the damaged files")]
+    NoRoomToReplace,
     #[error("an operator has requested a recovery of this ensemble")]
     Recovering,
     #[error("a recovery on another member has overruled this server's history")]

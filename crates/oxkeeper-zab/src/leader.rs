@@ -428,6 +428,8 @@ impl Leader {
             }
             // These answer a restore, which is handled above, or a request of an earlier role.
             DiskAnswer::Snapshot
+            | DiskAnswer::DamagedReplaced(_)
+            | DiskAnswer::NoRoomToReplace
             | DiskAnswer::Reloaded(_)
             | DiskAnswer::LogTruncated(_)
             | DiskAnswer::TruncateFailed => {}

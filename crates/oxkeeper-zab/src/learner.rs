@@ -355,7 +355,10 @@ impl Learner {
             }
             DiskAnswer::CurrentEpoch(epoch) => self.on_current_saved(core, epoch, out),
             DiskAnswer::Identity => self.on_identity_saved(core, out),
-            DiskAnswer::Snapshot => self.on_snapshot_saved(core, out),
+            DiskAnswer::Snapshot | DiskAnswer::DamagedReplaced(_) => {
+                self.on_snapshot_saved(core, out);
+            }
+            DiskAnswer::NoRoomToReplace => return Err(Lost::NoRoomToReplace),
             // A refused `TruncateLog` is answered with the reloaded history.
             DiskAnswer::Reloaded(_) if self.has_failed_to_truncate(core) => {
                 core.needs_snapshot = true;

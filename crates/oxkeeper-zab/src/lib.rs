@@ -20,6 +20,7 @@
 mod capabilities;
 mod clients;
 mod core;
+mod damaged;
 mod election;
 mod error;
 mod failover;
@@ -145,6 +146,18 @@ pub struct History {
     /// Such a member neither votes nor acknowledges until a leader has brought it up to date; see
     /// [`Zab::lost_tail`] and `docs/spec/quorum-protocol.md` 4.1.
     pub lost_tail: Option<Zxid>,
+    /// Set if the files could not be loaded. The history is then empty, and `lost_tail` is set. Zab
+    /// writes nothing before [`DiskRequest::ReplaceDamaged`].
+    pub damage: Option<Damage>,
+}
+
+/// The part of its files that a damaged member has lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Damage {
+    /// The logs or snapshots are damaged, but acceptedEpoch is known.
+    History,
+    /// acceptedEpoch is lost too, so the member may have promised any epoch.
+    HistoryAndPromise,
 }
 
 /// An event that the driver or the replica reports to [`Zab::handle`].
@@ -215,6 +228,10 @@ pub enum Input {
     IdentitySaved,
     /// Answer to [`DiskRequest::SaveSnapshot`].
     SnapshotSaved,
+    /// Answer to [`DiskRequest::ReplaceDamaged`].
+    DamagedReplaced(Epoch),
+    /// Answer to [`DiskRequest::ReplaceDamaged`] if the snapshot does not fit. No file has changed.
+    NoRoomToReplace,
     /// Answer to [`DiskRequest::Truncate`] and [`DiskRequest::Reload`]: the tree was reloaded.
     Reloaded(History),
     /// Answer to [`DiskRequest::TruncateLog`]: the log now ends at this zxid.

@@ -122,6 +122,11 @@ pub enum DiskRequest {
     /// Write and sync a snapshot of the tree as it is now; it replaces the log's history. Answer:
     /// [`Input::SnapshotSaved`](crate::Input::SnapshotSaved).
     SaveSnapshot,
+    /// Set all damaged files aside. Replace them by a snapshot of the tree as it is now, by the last
+    /// saved identity, and by this epoch as acceptedEpoch and currentEpoch. Answer:
+    /// [`Input::DamagedReplaced`](crate::Input::DamagedReplaced) or
+    /// [`Input::NoRoomToReplace`](crate::Input::NoRoomToReplace).
+    ReplaceDamaged(Epoch),
     /// Drop the tree, truncate the log after this zxid, and reload. Answer:
     /// [`Input::Reloaded`](crate::Input::Reloaded), or
     /// [`Input::TruncateFailed`](crate::Input::TruncateFailed).
@@ -132,7 +137,8 @@ pub enum DiskRequest {
     TruncateLog(Zxid),
     /// Drop the tree and load it again. Answer: [`Input::Reloaded`](crate::Input::Reloaded).
     Reload,
-    /// Write the identity. Answer: [`Input::IdentitySaved`](crate::Input::IdentitySaved).
+    /// Write the identity. Answer: [`Input::IdentitySaved`](crate::Input::IdentitySaved). A damaged
+    /// directory answers at once, and writes it with [`DiskRequest::ReplaceDamaged`].
     SaveIdentity(Identity),
     /// The history is about to be truncated or replaced, so snapshots in progress are useless. The
     /// [`HistoryRelation`] decides which of the old files are kept as a copy. No answer.
@@ -149,6 +155,7 @@ impl std::fmt::Debug for DiskRequest {
             DiskRequest::PrepareCurrentEpoch(epoch) => write!(f, "announce currentEpoch {epoch}"),
             DiskRequest::SaveCurrentEpoch(epoch) => write!(f, "save currentEpoch {epoch}"),
             DiskRequest::SaveSnapshot => write!(f, "save snapshot"),
+            DiskRequest::ReplaceDamaged(epoch) => write!(f, "replace the files in epoch {epoch}"),
             DiskRequest::Truncate(zxid) => write!(f, "truncate to {zxid}"),
             DiskRequest::TruncateLog(zxid) => write!(f, "truncate only the log to {zxid}"),
             DiskRequest::Reload => write!(f, "reload"),

@@ -3,6 +3,7 @@
 //! A server is LOOKING, and then FOLLOWING, OBSERVING or LEADING. When that role ends, it waits for
 //! its disk to catch up, and is LOOKING again. Source: `docs/spec/quorum-protocol.md` 4.
 
+mod damage;
 mod failover;
 mod identity;
 mod members;
@@ -233,6 +234,8 @@ impl Zab {
             (Input::CurrentEpochSaved(it), _) => self.on_disk(DiskAnswer::CurrentEpoch(it), out),
             (Input::IdentitySaved, _) => self.on_disk(DiskAnswer::Identity, out),
             (Input::SnapshotSaved, _) => self.on_disk(DiskAnswer::Snapshot, out),
+            (Input::DamagedReplaced(it), _) => self.on_disk(DiskAnswer::DamagedReplaced(it), out),
+            (Input::NoRoomToReplace, _) => self.on_disk(DiskAnswer::NoRoomToReplace, out),
             (Input::Reloaded(history), _) => self.on_disk(DiskAnswer::Reloaded(history), out),
             (Input::LogTruncated(zxid), _) => self.on_disk(DiskAnswer::LogTruncated(zxid), out),
             (Input::TruncateFailed, _) => self.on_disk(DiskAnswer::TruncateFailed, out),

@@ -65,7 +65,8 @@ impl Server {
     }
 
     fn write(&mut self) {
-        let (zxid, op) = (self.started.store.appended().0.max(0) + 1, OpCode::SetData);
+        let (zxid, op) =
+            (self.started.store.open().unwrap().appended().0.max(0) + 1, OpCode::SetData);
         let header = TxnHeader { client_id: 7, cxid: 1, zxid, time_ms: 1, kind: op.code() };
         let txn = Txn::SetData { op, path: "/".into(), data: Some(b"x"), version: zxid as i32 };
         let (payload, mut bytes) = (Payload { header, txn, digest: None }, Vec::new());
@@ -80,7 +81,12 @@ impl Server {
 
     fn check(&mut self) {
         let (inventory, mut all) = (Inventory::take(&self.disk).unwrap(), Vec::new());
-        self.started.store.check_files(&inventory, &mut |done| all.push(done)).unwrap();
+        self.started
+            .store
+            .open()
+            .unwrap()
+            .check_files(&inventory, &mut |done| all.push(done))
+            .unwrap();
         self.handle(all);
     }
 
@@ -103,7 +109,7 @@ impl Server {
     /// Lets the disk queue do the work that is due without a request.
     fn poll(&mut self) -> Vec<Done<MemDisk>> {
         let mut all = Vec::new();
-        self.started.store.poll_space(None, &mut |done| all.push(done)).unwrap();
+        self.started.store.open().unwrap().poll_space(None, &mut |done| all.push(done)).unwrap();
         all
     }
 

@@ -215,7 +215,7 @@ fn with_snapshots(disk: &MemDisk) -> Started<MemDisk> {
 }
 
 fn purge(server: &Started<MemDisk>) {
-    let mut job = server.store.purger().job(3);
+    let mut job = server.store.open().unwrap().purger().job(3);
     while job.step(1).unwrap() == PurgeStep::More {}
 }
 
@@ -251,7 +251,7 @@ fn a_truncation_between_two_purges_leaves_a_loadable_history() {
 fn a_purge_in_progress_does_not_remove_the_snapshot_that_a_truncation_has_left() {
     let disk = MemDisk::new("d");
     let mut server = with_snapshots(&disk);
-    let mut purge = server.store.purger().job(3);
+    let mut purge = server.store.open().unwrap().purger().job(3);
     assert_eq!(purge.step(1).unwrap(), PurgeStep::More);
     let truncate = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
     assert_eq!(run(&mut server, vec![truncate]).unwrap().0, ["reloaded 0xd"]);
@@ -263,7 +263,7 @@ fn a_purge_in_progress_does_not_remove_the_snapshot_that_a_truncation_has_left()
 fn a_purge_removes_nothing_after_a_truncation_has_failed_halfway() {
     let disk = MemDisk::new("d");
     let mut server = with_snapshots(&disk);
-    let mut purge = server.store.purger().job(3);
+    let mut purge = server.store.open().unwrap().purger().job(3);
     disk.fail_sync(1);
     let truncate = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
     assert!(run(&mut server, vec![truncate]).is_err());

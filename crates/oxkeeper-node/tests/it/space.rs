@@ -48,7 +48,7 @@ impl Server {
         let mut settings = StoreSettings { purge_retain, ..store_settings() };
         settings.roll.snap_count = 100_000;
         let started = server_with(disk, None, settings)?;
-        let (disk, acknowledged) = (disk.clone(), started.store.appended().0);
+        let (disk, acknowledged) = (disk.clone(), started.store.open().unwrap().appended().0);
         Ok(Server { started, disk, level: Level::Normal, acknowledged, is_starved: false })
     }
 
@@ -81,7 +81,7 @@ impl Server {
 
     fn poll(&mut self) -> Level {
         let (data, mut all) = (self.disk.space(Dir::Snapshots), Vec::new());
-        self.started.store.poll_space(data, &mut |done| all.push(done)).unwrap();
+        self.started.store.open().unwrap().poll_space(data, &mut |done| all.push(done)).unwrap();
         self.handle(all);
         self.level
     }

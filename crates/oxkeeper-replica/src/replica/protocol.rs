@@ -149,7 +149,9 @@ impl Replica {
 
     fn before_disk_request(&mut self, now: Now, request: &mut DiskRequest) {
         match request {
-            DiskRequest::SaveSnapshot => self.apply_before_snapshot(now),
+            DiskRequest::SaveSnapshot | DiskRequest::ReplaceDamaged(_) => {
+                self.apply_before_snapshot(now);
+            }
             DiskRequest::Truncate(zxid) if self.holds_clients() && self.last_applied <= *zxid => {
                 // The uncommitted proposals have not reached the tree, so the clients can stay.
                 self.to_apply.retain(|proposal| proposal.zxid <= *zxid);

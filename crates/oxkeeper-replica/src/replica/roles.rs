@@ -361,7 +361,7 @@ impl Replica {
     /// snapshot, and transactions that overlap the snapshot are still missing.
     fn has_exact_tree(&self) -> bool {
         !self.has_dropped_tree()
-            && self.zab().is_none_or(Zab::has_exact_tree)
+            && self.zab().is_none_or(|zab| zab.has_exact_tree() && !zab.is_damaged())
             && self.shared.state.read().is_exact()
     }
 }

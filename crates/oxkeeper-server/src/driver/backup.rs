@@ -41,26 +41,28 @@ pub struct Hold {
 impl Hold {
     /// Writes the file if `backup` is on, and removes it otherwise. Call this before the first
     /// purge. A failure is logged, since it risks only a gap in the backup.
-    pub fn prepare(disk: &RealDisk, backup: Option<&BackupConfig>) -> Option<Hold> {
+    pub fn prepare(disk: &RealDisk, backup: Option<&BackupConfig>) {
         let Some(backup) = backup else {
             if let Err(error) = PinnedLogs::remove(disk) {
                 tracing::warn!("{error}. Remove the file, or purges keep more logs than necessary");
             }
-            return None;
+            return;
         };
         let found = PinnedLogs::read(disk).ok().flatten();
-        let mut hold = Hold {
+        if found.is_none_or(|found| found.limit != backup.max_pending_bytes) {
+            Hold::new(disk, backup).write(found.map_or(Zxid::ZERO, |found| found.from));
+        }
+    }
+
+    fn new(disk: &RealDisk, backup: &BackupConfig) -> Hold {
+        Hold {
             disk: disk.clone(),
             limit: backup.max_pending_bytes,
             pause: backup.interval * HOLD_INTERVALS,
-            from: found.map(|found| found.from),
+            from: PinnedLogs::read(disk).ok().flatten().map(|found| found.from),
             attempted: None,
             has_warned: false,
-        };
-        if found.is_none_or(|found| found.limit != hold.limit) {
-            hold.write(hold.from.unwrap_or(Zxid::ZERO));
         }
-        Some(hold)
     }
 
     fn move_to(&mut self, zxid: Zxid) {
@@ -186,11 +188,12 @@ fn members(replica: &Replica) -> Vec<String> {
 /// Starts the backup if `config` has one. It does not wait for the store.
 pub fn start(
     config: &ServerConfig,
-    hold: Option<Hold>,
+    disk: &RealDisk,
     (mailbox, jobs): (Arc<Mailbox<Event>>, Arc<JobQueue>),
     clock: Clock,
 ) -> io::Result<Option<Service>> {
-    let (Some(backup), Some(hold)) = (&config.backup, hold) else { return Ok(None) };
+    let Some(backup) = &config.backup else { return Ok(None) };
+    let hold = Hold::new(disk, backup);
     let name = match &config.quorum {
         Some(quorum) => format!("server {}", quorum.me),
         None => "standalone server".to_owned(),

@@ -9,17 +9,18 @@ mod files;
 mod hold;
 mod pacing;
 mod purge;
+mod upkeep;
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
-use oxkeeper_node::{Done, Milestone, OldProposals, Op, SnapshotJob, Store};
+use oxkeeper_node::{DiskQueue, Done, Milestone, OldProposals, Op, SnapshotJob};
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Histogram, Input, Summary};
 use oxkeeper_storage::identity::read_request;
 use oxkeeper_storage::{
-    Dir, Disk, EpochPreparer, Inventory, Preallocation, RealDisk, Space, StorageError, Synced,
+    Dir, Disk, DiskError, Inventory, Preallocation, RealDisk, Space, StorageError, Synced,
 };
 use oxkeeper_zab::{DiskRequest, LogRead, Membership};
 use parking_lot::Mutex;
@@ -29,6 +30,8 @@ use self::files::FilesReport;
 pub use self::files::Saver;
 use self::hold::LongestHold;
 use self::pacing::Pacer;
+pub use self::upkeep::OnOpen;
+use self::upkeep::Upkeep;
 use crate::base::clock::Clock;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::mailbox::{ForThread, Mailbox};
@@ -173,7 +176,8 @@ pub type NoteMembers = Box<dyn FnMut(&Membership) + Send>;
 pub struct DiskThread {
     queue: Arc<JobQueue>,
     mailbox: Arc<Mailbox<Event>>,
-    old_proposals: OldProposals<RealDisk>,
+    /// Empty while the directory is damaged.
+    old_proposals: Arc<OnceLock<OldProposals<RealDisk>>>,
     saver: Saver,
     lifecycle: Arc<Lifecycle>,
     /// Disconnects when the log thread ends.
@@ -183,23 +187,26 @@ pub struct DiskThread {
 impl DiskThread {
     /// Starts the log thread.
     pub fn start(
-        store: Store<RealDisk>,
+        store: DiskQueue<RealDisk>,
         settings: DiskSettings,
-        note_members: NoteMembers,
+        (note_members, on_open): (NoteMembers, OnOpen),
         mailbox: Arc<Mailbox<Event>>,
         stats: Arc<DiskStats>,
         events: DiskEvents,
         lifecycle: Arc<Lifecycle>,
     ) -> std::io::Result<DiskThread> {
         let queue = Arc::new(JobQueue::default());
-        let (old_proposals, purger) = (store.old_proposals(), store.purger());
-        sync_mark(&store, &lifecycle)?;
+        let old_proposals = Arc::new(OnceLock::new());
         watch_directory(store.disk(), mailbox.clone(), queue.clone(), &lifecycle)?;
         let saver = files::watch(store.disk(), queue.clone(), stats.clone(), &lifecycle)?;
         let (purge_due, due) = mpsc::sync_channel(1);
-        let worker = LogThread {
+        let upkeep =
+            Upkeep { on_open, settings, purge_due: due, old_proposals: old_proposals.clone() };
+        let mut worker = LogThread {
             store,
+            upkeep: Some(upkeep),
             note_members,
+            unnoted_members: None,
             preallocations: preallocate(&lifecycle)?,
             out: Answers {
                 mailbox: mailbox.clone(),
@@ -217,14 +224,13 @@ impl DiskThread {
                 lifecycle: lifecycle.clone(),
             },
         };
+        worker.begin_upkeep()?;
         let (running, ended) = mpsc::channel();
         lifecycle.spawn("log", move || {
             worker.run();
             drop(running);
         })?;
-        let disk = DiskThread { queue, mailbox, old_proposals, saver, lifecycle, ended };
-        purge::schedule(purger, settings, due, &disk.lifecycle)?;
-        Ok(disk)
+        Ok(DiskThread { queue, mailbox, old_proposals, saver, lifecycle, ended })
     }
 
     /// Queues work of the protocol, in order, leaving `requests` empty.
@@ -252,7 +258,7 @@ impl DiskThread {
         let LogRead { link, from, to } = read;
         let (old, mailbox) = (self.old_proposals.clone(), self.mailbox.clone());
         let work = move || {
-            let proposals = old.read(from, to);
+            let proposals = old.get().and_then(|old| old.read(from, to));
             let input = oxkeeper_zab::Input::LogRead { link, proposals };
             mailbox.push(Event::input(Input::Zab(input)));
         };
@@ -279,32 +285,6 @@ impl Drop for DiskThread {
     fn drop(&mut self) {
         self.queue.push(Job::Stop);
     }
-}
-
-/// Once a second, syncs the log's durable watermark and prepares the files of the next epoch.
-fn sync_mark(store: &Store<RealDisk>, lifecycle: &Arc<Lifecycle>) -> std::io::Result<()> {
-    let mark = match store.watermark_sync() {
-        Ok(mark) => mark,
-        Err(error) => {
-            lifecycle.fail(error);
-            return Ok(());
-        }
-    };
-    let server = lifecycle.clone();
-    let mut epochs = EpochPreparer::new(store.disk());
-    lifecycle.spawn("mark", move || {
-        loop {
-            if let Err(error) = mark.sync() {
-                return server.fail(error);
-            }
-            if !server.sleep(Duration::from_secs(1)) {
-                return;
-            }
-            if let Err(error) = epochs.prepare() {
-                return server.fail(error);
-            }
-        }
-    })
 }
 
 /// How often a running server looks at its free space, and for the request of `oxkeeper recover`.
@@ -351,8 +331,12 @@ fn preallocate(
 }
 
 struct LogThread {
-    store: Store<RealDisk>,
+    store: DiskQueue<RealDisk>,
+    /// Set until the directory is open.
+    upkeep: Option<Upkeep>,
     note_members: NoteMembers,
+    /// The last membership that has arrived while the directory was damaged.
+    unnoted_members: Option<Box<Membership>>,
     preallocations: mpsc::Sender<Preallocation<RealDisk>>,
     out: Answers,
 }
@@ -367,13 +351,24 @@ impl LogThread {
         }
     }
 
+    /// Begins the work that has waited for the directory to be open, if it now is.
+    fn begin_upkeep(&mut self) -> std::io::Result<()> {
+        let Some(store) = self.store.open() else { return Ok(()) };
+        if let Some(members) = self.unnoted_members.take() {
+            (self.note_members)(&members);
+        }
+        self.upkeep.take().map_or(Ok(()), |upkeep| upkeep.begin(store, &self.out.lifecycle))
+    }
+
     fn work(&mut self) -> Result<(), StorageError> {
         let (queue, stats) = (self.out.queue.clone(), self.out.stats.clone());
         let mut jobs = Vec::new();
         let started = Instant::now();
         let mut going = true;
         while going {
-            if let Some(job) = self.store.prepare(started.elapsed())? {
+            if let Some(store) = self.store.open()
+                && let Some(job) = store.prepare(started.elapsed())?
+            {
                 // Without the other thread, the log runs the job when it needs the space.
                 let _ = self.preallocations.send(job);
             }
@@ -386,7 +381,8 @@ impl LogThread {
                 self.out.stats.sync_processor_queue_size.record(jobs.len() as u64);
             }
             let (mut polled, mut listed) = (None, None);
-            self.out.file_len = self.store.log_file_len();
+            self.out.file_len = self.store.open().map_or(0, |store| store.log_file_len());
+            let (is_damaged, unnoted) = (self.upkeep.is_some(), &mut self.unnoted_members);
             let (note_members, asked) = (&mut self.note_members, self.out.asked.clone());
             let ops = jobs.drain(..).take_while(|job| {
                 going = !matches!(job, Job::Stop);
@@ -397,6 +393,10 @@ impl LogThread {
                 Job::Snapshot(op, answer) => {
                     asked.lock().next.push(answer);
                     Some(op)
+                }
+                Job::Members(members) if is_damaged => {
+                    *unnoted = Some(members);
+                    None
                 }
                 Job::Members(members) => {
                     note_members(&members);
@@ -414,11 +414,17 @@ impl LogThread {
             });
             let out = &mut self.out;
             self.store.execute(ops, &mut |done| out.done(done))?;
-            if going && let Some(inventory) = listed {
-                self.store.check_files(&inventory, &mut |done| out.done(done))?;
-            }
-            if let Some(data) = polled.filter(|_| going) {
-                self.store.poll_space(data, &mut |done| out.done(done))?;
+            if is_damaged {
+                // Any inventory is older than the files that may just have been written.
+                let path = self.store.disk().path(Dir::Snapshots, "");
+                self.begin_upkeep().map_err(|it| DiskError::new("start a thread for", path, it))?;
+            } else if going && let Some(store) = self.store.open() {
+                if let Some(inventory) = listed {
+                    store.check_files(&inventory, &mut |done| out.done(done))?;
+                }
+                if let Some(data) = polled {
+                    store.poll_space(data, &mut |done| out.done(done))?;
+                }
             }
         }
         Ok(())

@@ -11,7 +11,7 @@ use oxkeeper_replica::shared::MaintenanceLimits;
 use oxkeeper_replica::{Audit, ClientPortSettings, EnsembleRules, NewSessions, ReplicaConfig};
 use oxkeeper_state::prepare::PrepareSettings;
 use oxkeeper_state::{Options, OwnerRules};
-use oxkeeper_storage::{LoadOptions, LogOptions, OnLostTail, RollSettings};
+use oxkeeper_storage::{LoadOptions, LogOptions, OnDamage, OnLostTail, RollSettings};
 use oxkeeper_zab::ObserverRules;
 
 use super::buffers::{BufferLimits, Memory};
@@ -219,6 +219,7 @@ pub fn store_settings(config: &ServerConfig, buffers: BufferLimits) -> StoreSett
                 record_limit,
                 recent: storage.commit_log_count,
                 on_lost_tail: on_lost_tail(config),
+                on_damage: on_damage(config),
                 skip_lone_checks: storage.skip_lone_checks,
             },
             seed: random(),
@@ -238,6 +239,15 @@ fn on_lost_tail(config: &ServerConfig) -> OnLostTail {
         OnLostTail::Refuse
     } else {
         OnLostTail::Report
+    }
+}
+
+/// Decides what a start does if the files are damaged. A member waits for a leader only if the
+/// other voters can elect one.
+fn on_damage(config: &ServerConfig) -> OnDamage {
+    match &config.quorum {
+        Some(quorum) if quorum.members.is_quorum(|id| id != quorum.me) => OnDamage::Report,
+        _ => OnDamage::Refuse,
     }
 }
 

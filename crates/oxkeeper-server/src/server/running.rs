@@ -1,7 +1,7 @@
 //! Starts the parts of a server in order, connects them, and shuts them down in order.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use oxkeeper_backup_store::{Service, check_features};
 use oxkeeper_node::{LoadSettings, LoadedState, Started, StoreSettings, load_at_start};
@@ -27,6 +27,7 @@ use crate::driver::buffers::Memory;
 use crate::driver::disk::{DiskEvents, DiskStats, DiskThread, LoadTimer, Saver};
 use crate::driver::founding::{BackupCheck, Founding, connect_to_earlier_members};
 use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
+use crate::driver::voters_file::VotersFile;
 use crate::driver::writers::Writers;
 use crate::driver::{memory, settings};
 use crate::monitor::evidence::{self, runs::Runs};
@@ -49,7 +50,8 @@ pub struct Running {
     /// Declared before the replica, so that it ends while the replica still answers it.
     pub(super) backup: Option<Service>,
     replica: ReplicaTask,
-    runs: Runs,
+    /// Empty while the data directory is damaged.
+    runs: Arc<OnceLock<Runs>>,
     /// Answers `oxkeeper save`.
     pub saver: Saver,
     /// Owns the threads for TLS handshakes.
@@ -114,8 +116,8 @@ impl Running {
         self.refuse_clients();
         resources.runtime().block_on(self.replica.stop());
         self.port.close_all();
-        if resources.lifecycle.failure().is_none() {
-            self.runs.end();
+        if let Some(runs) = self.runs.get().filter(|_| resources.lifecycle.failure().is_none()) {
+            runs.end();
         }
     }
 
@@ -164,13 +166,22 @@ impl Prepared {
         for warning in &loaded.warnings {
             tracing::warn!("{warning}");
         }
-        tracing::info!(
-            zxid = %loaded.history.last_zxid,
-            znodes = loaded.state.tree.len(),
-            replayed = loaded.replayed,
-            "The database loaded in {} ms",
-            clock.mono_ms()
-        );
+        match &loaded.damage {
+            Some(damage) => tracing::error!(
+                "The data files are damaged: {}. This member does not vote or serve, and leaves \
+                 its files as they are. Once the other members have a leader, it sets the files \
+                 aside and copies that leader's data. See \"A member has damaged files\" in the \
+                 manual",
+                damage.description
+            ),
+            None => tracing::info!(
+                zxid = %loaded.history.last_zxid,
+                znodes = loaded.state.tree.len(),
+                replayed = loaded.replayed,
+                "The database loaded in {} ms",
+                clock.mono_ms()
+            ),
+        }
         Ok(Prepared { disk, stats, loaded, clock, transports, http, http_addresses, plain, secure })
     }
 
@@ -201,12 +212,23 @@ impl Prepared {
             metrics: http_addresses.metrics,
         };
 
-        // The first purge begins with the log thread.
-        let hold = Hold::prepare(&disk, config.backup.as_ref());
+        let runs = Arc::new(OnceLock::new());
+        let on_open = {
+            let (disk, backup, runs) = (disk.clone(), config.backup.clone(), runs.clone());
+            let data_dir = config.data.data_dir.clone();
+            let members = config.quorum.as_ref().map(|quorum| quorum.members.clone());
+            Box::new(move || {
+                members.iter().for_each(|members| VotersFile::repair(&data_dir, members));
+                Hold::prepare(&disk, backup.as_ref());
+                runs.get_or_init(|| Runs::begin(&data_dir, clock.now().wall_ms));
+            })
+        };
         let load = store.load;
         let audit = resources.audit.clone().map(|audit| audit as Arc<dyn Audit>);
         let mut node_settings = settings::node_settings(&config, memory.buffers, store, audit);
-        let has_data = Zxid::ZERO < loaded.history.last_zxid || has_client_znodes(&loaded.state);
+        let has_data = Zxid::ZERO < loaded.history.last_zxid
+            || has_client_znodes(&loaded.state)
+            || loaded.damage.is_some();
         let backup_check = BackupCheck::of(&config).filter(|_| !has_data);
         let founding = Founding::of_pod(&config, backup_check.clone());
         match &mut node_settings.zab {
@@ -214,7 +236,7 @@ impl Prepared {
             None => node_settings.replica.awaits_founding = backup_check.is_some(),
         }
         let Started { shared, node, store, .. } =
-            oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
+            oxkeeper_node::start(disk.clone(), loaded, node_settings, clock.now())?;
         shared.rate_limits.configure(config.rate_limits.clone());
         let mailbox = Arc::new(Mailbox::default());
         if let Some(check) = backup_check.clone() {
@@ -226,10 +248,11 @@ impl Prepared {
         let (election, peers) =
             join_ensemble(resources, &config, &transports, &load, &mailbox, &memory, founding)?
                 .unzip();
+        let directory = disk;
         let disk = DiskThread::start(
             store,
             settings::disk_settings(&config),
-            settings::note_members(&config),
+            (settings::note_members(&config), on_open),
             mailbox.clone(),
             stats.clone(),
             DiskEvents::new(node.replica().events().clone(), clock),
@@ -239,8 +262,7 @@ impl Prepared {
             return Err(failure.clone().into());
         }
 
-        let backup = backup::start(&config, hold, (mailbox.clone(), disk.queue()), clock)?;
-        let runs = Runs::begin(&config.data.data_dir, clock.now().wall_ms);
+        let backup = backup::start(&config, &directory, (mailbox.clone(), disk.queue()), clock)?;
         let inspector = Arc::new(
             Inspector::new(
                 config,
@@ -254,7 +276,7 @@ impl Prepared {
             .with_backup(backup.as_ref().map(Service::monitor))
             .with_backup_check(backup_check)
             .with_memory(meter.clone())
-            .with_restarts(runs.restarts())
+            .with_restarts(runs.get().map(Runs::restarts).unwrap_or_default())
             .with_sources(node.replica(), election.as_ref().map(ElectionLinks::checks)),
         );
         let config = inspector.config();

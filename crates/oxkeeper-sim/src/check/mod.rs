@@ -132,7 +132,7 @@ impl Checks {
                 ledger.deliveries.appended(server, proposal)?;
                 self.follow_proposal(cluster, ledger, summary, server, proposal)?;
             }
-            DiskRequest::SaveSnapshot => {
+            DiskRequest::SaveSnapshot | DiskRequest::ReplaceDamaged(_) => {
                 // A leader restores only after it has committed its whole log. Without learners it
                 // sends no COMMIT, and may do both in one step.
                 ledger.deliveries.commits(server, cluster.servers[server].durable)?;

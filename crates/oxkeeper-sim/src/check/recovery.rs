@@ -104,6 +104,7 @@ pub fn check_source(
             | DiskRequest::Truncate(_)
             | DiskRequest::TruncateLog(_)
             | DiskRequest::SaveSnapshot
+            | DiskRequest::ReplaceDamaged(_)
     );
     let link = me.process.as_ref().and_then(|process| process.port.leader());
     let Some(link) = link.filter(|_| survivor && changes).and_then(|id| cluster.conns.get(&id))

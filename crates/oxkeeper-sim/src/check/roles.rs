@@ -73,6 +73,7 @@ pub fn name_of(lost: &Lost) -> &'static str {
         Lost::LeaderSilent { .. } => LEADER_GIVEN_UP,
         Lost::Leader { .. } => "leader refused",
         Lost::TruncateFailed(_) => "cannot cut",
+        Lost::NoRoomToReplace => "no room to replace damaged files",
     }
 }
 

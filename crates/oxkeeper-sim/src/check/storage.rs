@@ -12,7 +12,7 @@ use oxkeeper_proto::txn::{Payload, Txn};
 use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_replica::guard::Level;
 use oxkeeper_state::State;
-use oxkeeper_storage::{Dir, Disk, DiskError, StorageError};
+use oxkeeper_storage::{Damage, Dir, Disk, DiskError, StorageError};
 use oxkeeper_zab::Proposal;
 
 use crate::check::excuses::Excuse;
@@ -119,7 +119,22 @@ pub fn check_loaded(
         }
         _ => {}
     }
-    check_history(cluster, ledger, server, loaded)
+    if loaded.damage.is_some() { Ok(()) } else { check_history(cluster, ledger, server, loaded) }
+}
+
+/// Checks that a damaged member which claims to know its acceptedEpoch does know it.
+pub fn check_promise(cluster: &Cluster, server: usize, damage: &Damage) -> Result<(), Violation> {
+    let trust = &cluster.servers[server].trust;
+    let forgot = trust.corruption.as_ref().is_some_and(|it| it.kind == CorruptionKind::Forgot);
+    if forgot || !damage.has_accepted_epoch || trust.accepted <= damage.epochs.accepted {
+        return Ok(());
+    }
+    Err(Rule::Storage.broken(format!(
+        "s{} starts damaged and trusts {:?}, but has accepted epoch {}",
+        server + 1,
+        damage.epochs,
+        trust.accepted
+    )))
 }
 
 /// A start has read these epochs; the disk had called `reported` durable. A server that forgets one

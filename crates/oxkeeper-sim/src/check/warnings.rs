@@ -44,6 +44,7 @@ pub fn may_warn_of_loss(cluster: &Cluster, ledger: &Ledger, server: usize, warni
         || warning.contains("has heard that a member has data")
         || may_lose_history && warning.contains("is set aside as entry")
         || corrupt && warning.contains("is damaged")
+        || corrupt && warning.contains("damaged files")
         || corrupt && warning.contains("were deleted while it was running")
         || corrupt && warning.contains("was deleted or moved before it was complete")
         // A fault can destroy the only snapshot of a server that has no log yet.

@@ -11,9 +11,11 @@
 //! | [`space`] | disks that fill up |
 //! | [`deleted`] | files and log directories that are deleted |
 //! | [`rot`] | damage to files |
+//! | [`damage`] | members that rejoin after such damage has stopped their load |
 
 pub mod apache;
 pub mod crash_points;
+pub mod damage;
 pub mod deleted;
 pub mod hang;
 pub mod heritage;

@@ -91,6 +91,14 @@ impl Rot {
         Rot { target, damage, place: rng.any(), len: rng.between(1, 600) }
     }
 
+    /// Draws damage that is likely to stop the next load.
+    pub fn draw_in_needed_file(rng: &mut Rng) -> Rot {
+        use Target::{AcceptedEpoch, CurrentEpoch, NewestLog, NewestSnapshot};
+        let target = rng.pick(&[NewestLog, NewestLog, NewestSnapshot, AcceptedEpoch, CurrentEpoch]);
+        let damage = rng.pick(&[Damage::Flip, Damage::Noise]);
+        Rot { target, damage, place: rng.any(), len: rng.between(1, 600) }
+    }
+
     /// The file on this disk.
     fn file(self, disk: &CrashingDisk) -> Option<(Dir, String)> {
         let sorted = |place: Dir, zxid: fn(&str) -> Option<oxkeeper_proto::Zxid>| {

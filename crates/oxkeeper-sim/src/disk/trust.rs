@@ -19,6 +19,7 @@ use oxkeeper_storage::{Dir, Disk, StorageError, acknowledged, names};
 use crate::check::ledger::Ledger;
 use crate::check::storage;
 use crate::cluster::Cluster;
+use crate::disk::damage::Files;
 use crate::server::Server;
 use crate::violation::Violation;
 use crate::world::{Due, World};
@@ -67,6 +68,10 @@ pub struct Trust {
     pub current: Epoch,
     /// Changes the history when the process ends.
     pub under_way: Option<UnderWay>,
+    /// The files of a process that has found them damaged, until it has replaced them.
+    pub damaged_files: Option<Files>,
+    /// The epoch and the last zxid of the history that may have replaced the damaged files.
+    pub replacement: Option<(Epoch, Zxid)>,
     /// How often it ended since it was corrupt because of what its disk holds.
     pub refusals: u32,
     /// Its directory is to be replaced by an empty one, as soon as others vouch.

@@ -17,7 +17,7 @@ use crate::features::Feature;
 use crate::world::World;
 
 /// The file that stands for the identity of a data directory, so that an empty disk has a new one.
-const DIRECTORY_FILE: &str = "simulated-directory";
+pub const DIRECTORY_FILE: &str = "simulated-directory";
 
 /// The uploader of one process of a member.
 pub struct Member {

@@ -57,8 +57,8 @@ impl Learner {
             return Err(Misbehaved::OldEpoch { accepted: core.accepted, got: epoch });
         }
         self.epoch = epoch;
-        if epoch == core.accepted {
-            // The epoch was accepted before, so this ACKEPOCH must not count for the quorum.
+        if epoch == core.accepted || core.damaged.is_some() {
+            // No new promise is saved, so this ACKEPOCH must not count for the quorum.
             self.ack_epoch(core, epoch, None, out)?;
         } else {
             // The servers whose ACKEPOCH counts must together hold all acknowledged proposals. If

@@ -222,6 +222,10 @@ impl Learner {
                 self.on_announced(core, &packet, out)?;
                 if core.is_in_memory() {
                     self.save_current(core, epoch, out);
+                } else if core.damaged.is_some() {
+                    self.step = Step::SavingHistory { epoch, snapshot: true };
+                    self.adopt_identity(core, out);
+                    core.disk(DiskRequest::ReplaceDamaged(epoch), out);
                 } else {
                     self.step = Step::SavingHistory { epoch, snapshot: true };
                     core.prepare_current(epoch, out);

@@ -243,6 +243,8 @@ impl Zab {
             Err("this server's ensemble has a quorum")
         } else if !self.core.members.committed().is_voter(self.core.config.me) {
             Err("this server is not a participant, so it cannot lead")
+        } else if self.core.damaged.is_some() {
+            Err("this server's files are damaged")
         } else if self.core.marks.applied() <= Zxid::ZERO {
             Err("this server has no data")
         } else {

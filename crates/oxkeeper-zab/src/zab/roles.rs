@@ -45,7 +45,9 @@ impl Zab {
         }
         self.election.set_abstains(self.abstains());
         self.publish_identity();
-        if let Some(acknowledged) = self.core.lost_tail {
+        self.election.await_all_until(self.core.damaged.map_or(0, |it| it.promise_ends_ms));
+        // The driver logs damage, because only it knows the file.
+        if let Some(acknowledged) = self.core.lost_tail.filter(|_| self.core.damaged.is_none()) {
             let extent = match acknowledged.counter() {
                 Zxid::COUNTER_END => "in its missing log directory".to_owned(),
                 _ => format!("up to zxid {acknowledged}"),
@@ -97,7 +99,7 @@ impl Zab {
             self.role = Role::Leading(Box::new(leader));
         } else {
             self.core.leader = LeaderCapabilities::default();
-            if observer && self.core.config.observers.in_memory {
+            if observer && self.core.config.observers.in_memory && self.core.damaged.is_none() {
                 self.core.keep_in_memory();
             }
             // An observer master must spare the observers that hold clients a SNAP, like a leader.
@@ -167,6 +169,9 @@ impl Zab {
         if hold.is_some_and(|hold| hold.follows_silence) {
             // An observer's configured delay must not make a needless election cost its clients.
             self.election_at_ms = self.election_at_ms.min(self.core.now_ms + MAX_BACKOFF_MS);
+        }
+        if let Some(damaged) = self.core.damaged {
+            self.election_at_ms = self.election_at_ms.max(damaged.retry_at_ms);
         }
         let EndedRole { pending, transferee } = self.close_role(&lost, out);
         tracing::info!(

@@ -124,6 +124,7 @@ impl Server {
                     last_zxid: zxid,
                     recent: self.log.clone(),
                     lost_tail: None,
+                    damage: None,
                 }));
             }
             // The recorded leader did not synchronize from its log on disk either.
@@ -283,7 +284,7 @@ fn learner_says_the_same(connection: &str, me: ServerId, leader: ServerId, obser
         config(me, 3, observers),
         accepted,
         current,
-        History { last_zxid, recent, lost_tail: None },
+        History { last_zxid, recent, lost_tail: None, damage: None },
     );
     for from in (1..=3).filter(|from| *from != me) {
         let state = if from == leader { ServerState::Leading } else { ServerState::Following };

@@ -131,6 +131,7 @@ impl Victim {
             last_zxid,
             recent: self.log.clone(),
             lost_tail: None,
+            damage: None,
         }));
     }
 
@@ -250,7 +251,7 @@ fn no_packet_brings_a_server_down() {
         let log: Vec<_> = (1..=random.below(4) as u32).map(|n| proposal(1, n)).collect();
         let last_zxid = log.last().map_or(Zxid::ZERO, |last| last.zxid);
         let lost_tail = (random.below(8) == 0).then_some(Zxid::new(1, 9));
-        let history = History { last_zxid, recent: log.clone(), lost_tail };
+        let history = History { last_zxid, recent: log.clone(), lost_tail, damage: None };
         let epoch = u32::from(!log.is_empty());
         let zab = Zab::new(
             config,

@@ -141,7 +141,7 @@ impl Alone {
     fn lost(me: ServerId, voters: i64) -> Alone {
         let recent = vec![proposal(1, 1)];
         let lost_tail = Some(Zxid::new(1, 3));
-        let history = History { last_zxid: Zxid::new(1, 1), recent, lost_tail };
+        let history = History { last_zxid: Zxid::new(1, 1), recent, lost_tail, damage: None };
         let zab = Zab::new(
             config(me, voters, 0),
             Epochs { accepted: 1, current: 1 },

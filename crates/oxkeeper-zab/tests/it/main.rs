@@ -6,6 +6,7 @@
 
 mod common;
 mod conformance;
+mod damaged;
 mod election_links;
 mod forming;
 mod founding;

@@ -297,8 +297,12 @@ fn an_installed_snapshot_that_was_not_saved_is_dropped_before_the_vote() {
         out[..],
         [Output::Port(PortRequest::CloseLeader), Output::Disk(DiskRequest::Reload)]
     ));
-    let history =
-        History { last_zxid: Zxid::new(1, 1), recent: vec![proposal(1, 1)], lost_tail: None };
+    let history = History {
+        last_zxid: Zxid::new(1, 1),
+        recent: vec![proposal(1, 1)],
+        lost_tail: None,
+        damage: None,
+    };
     let out = server.input(Input::Reloaded(history));
     assert!(out.iter().any(|output| matches!(
         output,
@@ -419,8 +423,12 @@ fn a_truncation_is_on_disk_before_new_leader_is_acknowledged() {
     );
     let out = server.leader_says(PacketKind::NewLeader, Zxid::new(2, 0));
     assert!(out.is_empty(), "packets wait for the cut");
-    let history =
-        History { last_zxid: Zxid::new(1, 1), recent: vec![proposal(1, 1)], lost_tail: None };
+    let history = History {
+        last_zxid: Zxid::new(1, 1),
+        recent: vec![proposal(1, 1)],
+        lost_tail: None,
+        damage: None,
+    };
     let out = server.input(Input::Reloaded(history));
     assert!(matches!(out[..], [Output::Disk(DiskRequest::SaveCurrentEpoch(2))]), "{out:?}");
 }
@@ -433,8 +441,12 @@ fn a_truncation_that_misses_its_zxid_ends_the_role() {
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
     server.input(Input::AcceptedEpochSaved(2));
     server.leader_says(PacketKind::Trunc, Zxid::new(1, 3));
-    let history =
-        History { last_zxid: Zxid::new(1, 1), recent: vec![proposal(1, 1)], lost_tail: None };
+    let history = History {
+        last_zxid: Zxid::new(1, 1),
+        recent: vec![proposal(1, 1)],
+        lost_tail: None,
+        damage: None,
+    };
     server.input(Input::Reloaded(history));
     assert_eq!(server.zab.leader(), None);
 }

@@ -44,7 +44,7 @@ pub fn tree(proposals: &[Proposal]) -> Box<State> {
 impl Disk {
     pub fn history(&self) -> History {
         let last_zxid = self.log.last().map_or(Zxid::ZERO, |last| last.zxid);
-        History { last_zxid, recent: self.log.clone(), lost_tail: None }
+        History { last_zxid, recent: self.log.clone(), lost_tail: None, damage: None }
     }
 
     /// Returns the logged and the queued proposals up to `to`.

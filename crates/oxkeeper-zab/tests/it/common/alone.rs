@@ -39,7 +39,7 @@ impl Alone {
         let recent: Vec<_> =
             log.iter().map(|(epoch, counter)| proposal(*epoch, *counter)).collect();
         let last_zxid = recent.last().map_or(Zxid::ZERO, |last| last.zxid);
-        let history = History { last_zxid, recent, lost_tail: None };
+        let history = History { last_zxid, recent, lost_tail: None, damage: None };
         let mut out = Vec::new();
         let zab = Zab::new(config, Epochs { accepted, current }, history, 1_000, &mut out);
         Alone { zab, now: 1_000 }

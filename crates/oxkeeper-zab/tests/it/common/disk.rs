@@ -80,7 +80,7 @@ impl Disk {
         let last_zxid = self.log.last().map_or(base, |last| last.zxid.max(base));
         let recent = self.log[self.log.len().saturating_sub(limit)..].to_vec();
         let lost_tail = Some(self.acknowledged).filter(|acknowledged| last_zxid < *acknowledged);
-        (tree, History { last_zxid, recent, lost_tail })
+        (tree, History { last_zxid, recent, lost_tail, damage: None })
     }
 
     fn last(&self) -> Zxid {

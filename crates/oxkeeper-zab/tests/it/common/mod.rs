@@ -588,6 +588,7 @@ impl World {
             | Output::Disk(DiskRequest::TruncateLog(_)) => {
                 unreachable!("no server here holds clients")
             }
+            Output::Disk(DiskRequest::ReplaceDamaged(_)) => unreachable!("no disk here is damaged"),
             Output::Replica(Effect::Pause) => {
                 server.serving = false;
                 server.leading = false;
