@@ -228,6 +228,17 @@ impl Election {
         members.may_found && self.founding.awaited(self.me, members).is_empty()
     }
 
+    /// The voters that may have the data which this server lacks. Empty if this server has data.
+    pub fn awaited_by_founding(&self, members: &Membership) -> Vec<ServerId> {
+        let is_empty = self.initial.is_for_empty_server();
+        if is_empty { self.founding.awaited(self.me, members) } else { Vec::new() }
+    }
+
+    /// Whether the current or last election holds a vote of `peer`.
+    pub fn has_vote_of(&self, peer: ServerId) -> bool {
+        self.received.contains_key(&peer) || self.outside.contains_key(&peer)
+    }
+
     /// Whether `peer` has an election connection.
     pub fn is_connected(&self, peer: ServerId) -> bool {
         self.links.contains(&peer)
