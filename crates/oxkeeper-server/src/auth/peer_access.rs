@@ -144,6 +144,16 @@ impl Logins {
         self.settings.read().clone()
     }
 
+    /// Whether this server logs in to the servers that it dials (`learnerRequireSasl`).
+    pub fn logs_in(&self) -> bool {
+        self.settings().proves.is_some()
+    }
+
+    /// Whether servers that do not log in are refused (`serverRequireSasl`).
+    pub fn are_required(&self) -> bool {
+        self.settings().demanded
+    }
+
     /// Logs in with SASL to the server that was dialed as `host`, if `learnerRequireSasl` is on.
     pub async fn prove(&self, stream: &mut Stream, host: &str, limit: Duration) -> io::Result<()> {
         let Some(settings) = self.settings().proves.clone() else { return Ok(()) };
