@@ -139,6 +139,14 @@ pub(super) async fn receive(
 async fn read_message(stream: &mut Stream) -> Result<Option<InitialMessage>, String> {
     let mut buf = Vec::with_capacity(64);
     loop {
+        // The start of a TLS record would be read as the bare id of a legacy server.
+        if buf.starts_with(&[0x16, 3]) {
+            return Err(
+                "it uses TLS, and this server does not. Set sslQuorum to the same value on all \
+                 servers"
+                    .into(),
+            );
+        }
         match InitialMessage::decode(&buf) {
             Ok(Some((message, len))) => {
                 stream.put_back(buf.split_off(len));
@@ -148,13 +156,6 @@ async fn read_message(stream: &mut Stream) -> Result<Option<InitialMessage>, Str
                 return Err("its first message is too long".into());
             }
             Ok(None) => {}
-            Err(_) if buf.starts_with(&[0x16, 3]) => {
-                return Err(
-                    "it uses TLS, and this server does not. Set sslQuorum to the same value on all \
-                     servers"
-                        .into(),
-                );
-            }
             Err(error) => {
                 return Err(format!("it does not use ZooKeeper's election protocol: {error}"));
             }
