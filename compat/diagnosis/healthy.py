@@ -21,7 +21,7 @@ ROLLING_RESTARTS = 3
 #: The time for which the console may show the state before the end of a restart.
 REFRESH_S = 6
 #: The kinds that describe a member which is restarting.
-RESTARTING = {"member-down", "member-not-serving"}
+RESTARTING = {"member-down", "member-not-serving", "awaits-disk"}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -52,7 +52,7 @@ INCIDENTS = [
     Incident(faults.full_log_disk, "disk-full", "problem", "DiskAlmostFull"),
     Incident(faults.no_inodes, "disk-full", "problem", None),
     Incident(faults.slow_fsync, "slow-disk", "problem", "SlowLog"),
-    Incident(faults.stalled_disk, "stalled-disk", "problem", "DiskStalled", ("member-not-serving",)),
+    Incident(faults.stalled_disk, "stalled-disk", "problem", "DiskStalled", ("member-not-serving", "awaits-disk")),
     Incident(faults.expiring_sessions, "expired-sessions", "problem", "SessionsExpiring"),
     Incident(faults.connection_leak, "refused-connections", "problem", "ConnectionsRefused"),
     Incident(faults.few_descriptors, "descriptors", "problem", "ManyDescriptors"),

@@ -33,7 +33,9 @@ def members(group, *words, code=0):
 def test_it_shows_who_does_what(group):
     lines = members(group).splitlines()
     assert [line.split()[2] for line in lines[1:4]] == group.modes()
-    assert lines[-1].startswith("3 of 3 participants serve: any one of them may fail.")
+    is_tested = all(server.kind == "oxkeeper" for server in group.running())
+    margin = "any one of them may fail." if is_tested else "a quorum can spare any one, but the links from"
+    assert lines[-1].startswith(f"3 of 3 participants serve: {margin}")
     group[0].kill()
     assert "no answer" in members(group)
 

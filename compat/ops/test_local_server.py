@@ -130,9 +130,9 @@ def test_a_lone_read_only_member_is_described_as_such(run, tmp_path):
     server = harness.Ensemble(["oxkeeper"] * 3, tmp_path, settings)[0].start()
     harness.until(lambda: server.mode() == "read-only", 30, "read-only mode")
     status = run("status", "-c", server.address)
-    assert "not serving" not in status.text and " is cut off" in status.text and ": is cut" not in status.text, status
+    assert "not serving" not in status.text and ": serves read-only clients old data: it is" in status.text, status
     verified = run("migrate", "verify", "--wait", "1s", "-c", server.address)
-    assert "is cut off" in verified.text and "--auth" not in verified.text, verified
+    assert "no vote from servers 2 and 3" in verified.text and "--auth" not in verified.text, verified
 
 
 def test_check_finds_no_data_problem_on_healthy_members(run, tmp_path):

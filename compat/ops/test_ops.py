@@ -26,7 +26,8 @@ def no_server():
 def test_status_tells_who_is_missing_and_whether_it_matters(group, run):
     words = ["status", "--connect", group.hosts, "--admin", group.admins]
     well = run(*words)
-    assert well.code == 0 and "any one of them may fail" in well.text, well
+    margin = "any one of them may fail" if group[0].kind == "oxkeeper" else "a quorum can spare any one, but the links"
+    assert well.code == 0 and margin in well.text, well
     first, second = group.followers()
     first.kill()
     lacking = run(*words)

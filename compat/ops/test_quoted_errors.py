@@ -1,6 +1,7 @@
 """`status`, the probes and the log pass on the errors that a server has seen."""
 
 import re
+import socket
 import time
 
 import pytest
@@ -93,21 +94,86 @@ def test_a_reply_above_the_limit_is_logged(server):
     until(lambda: re.search(r"exceeds jute.maxbuffer=100000.*/large", server.log_text()), 20, "the log names the znode")
 
 
-def test_an_error_with_quotes_reaches_status(run, tmp_path):
+def with_logins(directory, accepted_by_third, sent_by_third):
+    """Three members that log in with one password, except that the third may accept or send another."""
     settings = {"quorum.auth.enableSasl": "true", "quorum.auth.learnerRequireSasl": "true"}
     settings |= {"quorum.auth.serverRequireSasl": "true", "fips-mode": "false"}
-    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, settings)
+    group = harness.Ensemble(["oxkeeper"] * 3, directory, settings)
     module = "org.apache.zookeeper.server.auth.DigestLoginModule required"
     for server in group:
-        password = "wrong-secret" if server.sid == 3 else "right-secret"
+        accepted, sent = (accepted_by_third, sent_by_third) if server.sid == 3 else ("right", "right")
         jaas = server.settings["java.security.auth.login.config"] = server.directory / "jaas.conf"
         jaas.write_text(
-            f'QuorumServer {{ {module} user_peer="{password}"; }};\n'
-            f'QuorumLearner {{ {module} username="peer" password="{password}"; }};\n'
+            f'QuorumServer {{ {module} user_peer="{accepted}-secret"; }};\n'
+            f'QuorumLearner {{ {module} username="peer" password="{sent}-secret"; }};\n'
         )
+    return group
+
+
+def test_an_error_with_quotes_reaches_status(run, tmp_path):
+    group = with_logins(tmp_path, "wrong", "wrong")
+    for server in group:
         server.start()
     until(lambda: "user 'peer'" in run("status", "--connect", group.hosts).text, 60, "the refusal is quoted")
     assert "-secret" not in run("status", "--connect", group.hosts, "-o", "json").output
+
+
+def test_a_follower_that_nobody_can_log_in_to_is_reported_and_not_counted_on(run, tmp_path):
+    group = with_logins(tmp_path, "wrong", "right")
+    for server in group[:2]:
+        server.start()
+    group.wait_serving()
+    group[2].start().wait_serving()
+
+    def is_reported():
+        shown = run("status", "--connect", group.hosts, "-o", "json").json
+        assert "may fail" not in shown["summary"], shown
+        return any(it["kind"] == "broken-link" and "user 'peer'" in it["text"] for it in shown["problems"])
+
+    until(is_reported, 60, "the refused login is quoted")
+
+
+def test_accepted_logins_allow_a_failure_and_leave_the_election_connections_alone(run, tmp_path):
+    group = with_logins(tmp_path, "right", "right").start()
+
+    def connections():
+        return [server.log_text().count("The election connection to") for server in group]
+
+    time.sleep(1.5)  # A knock of the first election may still replace a connection.
+    before = connections()
+    until(lambda: "any one of them may fail" in run("status", "--connect", group.hosts).text, 60, "the promise")
+    assert connections() == before and findings(run, group.hosts) == []
+
+
+def test_a_refused_health_check_is_not_the_reason_for_a_failed_join(run, tmp_path):
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path).start()
+    leader, member = group.leader(), group.followers()[0]
+    member.stop()
+    misspell(member, [leader.quorum_port])
+    member.start(write_config=False)
+
+    def failed_join():
+        return " ".join(it["text"] for it in findings(run, group.hosts) if it["kind"] == "join-failed")
+
+    def send_tls_from(host):
+        with socket.create_connection(("127.0.0.1", leader.quorum_port), 20, (host, 0)) as check:
+            check.sendall(b"\x16\x03\x01" + b"\xff" * 61)
+            assert check.recv(1) == b""
+
+    until(failed_join, 60, "the failed join is reported")
+    send_tls_from("127.0.0.9")
+    assert "sslQuorum" not in failed_join()
+    send_tls_from("127.0.0.1")
+    send_tls_from("127.0.0.9")
+    until(lambda: "from 127.0.0.1 to" in failed_join(), 20, "the refusal of a member's address is quoted")
+    assert "127.0.0.9" not in failed_join()
+
+
+def test_tls_at_a_plaintext_election_port_is_not_taken_for_a_server_id(tmp_path):
+    server = harness.Ensemble(["oxkeeper"] * 3, tmp_path).start()[0]
+    with socket.create_connection(("127.0.0.1", server.election_port), 20) as peer:
+        peer.sendall(b"\x16\x03\x01" + b"\xff" * 61)
+        until(lambda: "Set sslQuorum to the same value" in server.log_text(), 20, "the log names the setting")
 
 
 def test_a_member_that_lacks_the_line_of_a_voter_is_not_counted_on(run, tmp_path):

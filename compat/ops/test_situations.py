@@ -7,6 +7,7 @@ import pytest
 from compat.lost_disks.site import LIMIT_S, Site, clone, report, write
 from compat.support import harness
 from compat.support.harness import until
+from compat.support.servers import slow_disk
 
 APACHE = "apache-3.9.7"
 
@@ -25,7 +26,9 @@ def named(run, servers, situation, code, command, timeout="20s"):
 
     until(is_named, LIMIT_S, lambda: results[-1])
     result = results[-1]
-    assert result.code == code and f"`oxkeeper {command}" in result.json["problems"][0]["text"], result
+    # A member that is down comes before the empty ones that wait for it.
+    first = next(it for it in result.json["problems"] if situation != "empty-members" or it["kind"] != "member-down")
+    assert result.code == code and f"`oxkeeper {command}" in first["text"], result
     assert "fail" not in f"{result.json['summary']} {result.json['margin']}", result
     return result.json
 
@@ -43,6 +46,38 @@ def test_empty_members_become_a_lost_majority_and_the_advice_repairs_it(run, tmp
     site.recover(site[0])
     site.wait_for_data(["/kept"])
     assert status(run, site).json["situation"] is None
+
+
+def test_empty_members_name_the_voter_that_they_wait_for(run, tmp_path):
+    site = Site(tmp_path).start()
+    write(site[0], "/kept")
+    site.lose_all_but(site[0])
+    site[1].start()
+    until(lambda: "Cannot elect a leader" in site[0].log_text(), LIMIT_S, "the empty member has voted for the survivor")
+    site[0].kill()
+    site[2].start()
+    line = "! servers 2 and 3: does not serve: it is empty, and is waiting for server 1, which may have the data"
+    until(lambda: line in site.run("status").stdout, LIMIT_S, lambda: site.run("status").stdout)
+    assert "forms as soon as" not in site.run("status").stdout
+
+
+def test_a_member_that_waits_for_its_disk_comes_before_the_timeouts_of_an_election(run, tmp_path):
+    site = Site(tmp_path, initLimit=10)
+    disks = {server: slow_disk(server) for server in site}
+    stalled = site.start().followers()[0]
+    # Errors from the first seconds of a server are no findings.
+    until(lambda: all(report(it)["evidence"]["uptime_ms"] > 4000 for it in site), LIMIT_S, "the start is over")
+    disks[stalled].delay(3600)
+    site.leader().kill()
+
+    def problems_with_a_failed_join():
+        problems = status(run, site).json["problems"]
+        return any(it["kind"] == "join-failed" for it in problems) and problems
+
+    problems = until(problems_with_a_failed_join, LIMIT_S, "a member cannot join")
+    disks[stalled].restore()
+    assert problems[0]["of"] == f"server {stalled.sid}" and "its disk" in problems[0]["text"], problems
+    assert any("has been waiting for its disk" in it["text"] for it in problems), problems
 
 
 @pytest.mark.slow
@@ -108,7 +143,7 @@ def test_a_member_refuses_a_leader_that_has_started_from_an_old_copy(run, tmp_pa
         clone(old, server)
     site.form(site[1:])
     site[0].start()
-    assert "refuses the leader" in named(run, site, "refused-leader", 1, "recover` on server 1")["problems"][1]["text"]
+    assert "than that of server 1" in named(run, site, "refused-leader", 1, "recover` on server 1")["summary"]
     lost = site.lose_all_but(site[0])
     site.recover(site[0])
     site.form(lost)

@@ -5,12 +5,11 @@
 
 use oxkeeper_host::units::duration;
 
-use crate::answers::Phase;
 use crate::ensemble::{Ensemble, Server, Unreachable, lag};
 use crate::health::{State, voters_in};
 use crate::problem::thresholds::MAX_LAG;
 use crate::problem::{Kind, Problem, Severity};
-use crate::situation::{Situation, refuses_leader};
+use crate::situation::Situation;
 
 mod agreement;
 pub(crate) mod bursts;
@@ -24,6 +23,7 @@ mod metrics;
 mod outlook_tests;
 mod resources;
 mod transfer;
+mod waiting;
 mod waits;
 
 pub use agreement::unlisted_voters;
@@ -32,22 +32,18 @@ pub(crate) use identity::ensembles_among;
 pub use links::{broken_links, link_problems};
 pub use resources::{disk_percent, free_disk_bytes, fsync_p99};
 
-const CHECK_HOST: &str = "Run `oxkeeper check` on its host, and read its log";
 /// The advice for every digest mismatch.
 const SEE_DIGESTS: &str = "See \"Digests do not match\" in the manual";
 
-/// Returns all problems and warnings except those of the backup.
+/// Returns all problems and warnings except those of the backup, with causes before symptoms.
 pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
     let servers = &ensemble.servers;
     let situation = Situation::of(ensemble.config.as_ref(), servers);
-    let is_grave = situation.as_ref().is_some_and(|it| it.kind != Kind::EmptyMembers);
     let mut found = Vec::from_iter(
         situation.map(|it| Problem::of_ensemble(it.kind, it.evidence).advise(it.advice)),
     );
-    // These explain why members do not serve, so they come before them.
-    found.extend(servers.iter().filter_map(identity::awaited_backup));
-    found.extend(servers.iter().filter(|server| server.is_known()).filter_map(metrics::lost_tail));
     for server in servers.iter().filter(|server| server.is_known()) {
+        found.extend(metrics::lost_tail(server));
         found.extend(why_unavailable(server, servers));
         if let Some(lag) = lag(server, ensemble.leader()).filter(|lag| MAX_LAG < *lag) {
             let text = format!("it is {lag} transactions behind the leader");
@@ -64,9 +60,7 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
     found.extend(identity::digests(ensemble));
     found.extend(outlook(servers));
     found.extend(agreement::problems(ensemble.config.as_ref(), servers));
-    // Only a situation that may put data at risk comes before the errors that members quote.
-    found[usize::from(is_grave)..]
-        .sort_by_key(|it| !matches!(it.kind, Kind::BrokenLink | Kind::JoinFailed));
+    found.sort_by_key(|it| it.kind.order());
     found
 }
 
@@ -132,74 +126,9 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<Problem> {
         let state = if kind == Kind::MemberDown { "no answer" } else { "could not be asked" };
         return Some(Problem::of(server, kind, format!("{state}: {reason}")));
     }
-    if let Some(why) = identity::why_not_serving(server) {
-        return Some(why);
-    }
-    if State::of(server) != State::NotServing {
-        return None;
-    }
-
-    let others_serve = servers.iter().any(Server::serves);
-    let mut advice = "";
-    let why = match (server.mode(), server.phase.or(server.reported().phase)) {
-        _ if refuses_leader(server, servers) => {
-            advice = "Keep its data directory";
-            "does not serve: it refuses the leader, whose history is older than its own"
-        }
-        (None, Some(Phase::Election)) if server.is_empty() && others_serve => {
-            advice = CHECK_HOST;
-            "does not serve: it is empty, and has not found the leader from which it would copy \
-             the data"
-        }
-        (None, Some(Phase::Election)) if server.is_empty() => {
-            "does not serve: it is empty, and is waiting for a quorum to elect a leader"
-        }
-        (Some(_), _) => "it is cut off from the quorum, and serves read-only clients with old data",
-        _ if server.id.is_some() && server.reported().leader == server.id => {
-            "does not serve yet: it was elected, and waits for followers on its quorum port"
-        }
-        (_, Some(Phase::Synchronization)) => {
-            "does not serve yet: it is synchronizing with the leader"
-        }
-        (_, Some(Phase::Discovery)) => "does not serve yet: it is connecting to the elected leader",
-        (_, Some(Phase::Election)) if others_serve => {
-            advice = CHECK_HOST;
-            "does not serve: it has not found the leader"
-        }
-        (_, Some(Phase::Election)) => {
-            "does not serve: it is waiting for a quorum to elect a leader"
-        }
-        _ if server.rejects_report && servers.len() == 1 => {
-            "does not serve: it is running, but is still starting or is not part of a quorum, \
-             unless it is the leader and has leaderServes=no"
-        }
-        _ if !others_serve => {
-            "does not serve: it is running, but is still starting or is not part of a quorum"
-        }
-        _ if servers.iter().any(Server::leads) => {
-            advice = "Read its log";
-            "does not serve: it is still starting, or cannot reach the leader, or refuses it"
-        }
-        _ => {
-            "does not serve: it is still starting, cannot reach the leader, or is the leader and \
-             has leaderServes=no"
-        }
-    };
-    let transfer = server.report.as_ref().and_then(|report| report.transfer.as_ref());
-    let kind = match others_serve {
-        _ if refuses_leader(server, servers) => Kind::RefusedLeader,
-        // The quorum may be waiting for this transfer, so it must not be shown as a mere effect.
-        _ if transfer.is_some() => Kind::MemberNotServing,
-        true => Kind::MemberNotServing,
-        false => Kind::NoQuorum,
-    };
-    let why = match transfer.filter(|_| kind != Kind::RefusedLeader) {
-        Some(it) => {
-            format!("{why}. {}", transfer::progress(it, servers.iter().find(|it| it.leads())))
-        }
-        None => why.to_owned(),
-    };
-    Some(Problem::of(server, kind, why).advise(advice))
+    let is_waiting = State::of(server) == State::NotServing;
+    identity::why_not_serving(server)
+        .or_else(|| is_waiting.then(|| waiting::problem(server, servers)))
 }
 
 #[cfg(test)]
@@ -245,8 +174,8 @@ mod tests {
             (server(2, "follower", Zxid::new(5, 0x7f0), ""), ""),
             (server(2, "follower", Zxid::new(5, 1), ""), "server 2 it is 2047 transactions behind"),
             (server(2, "follower", Zxid::new(4, 9), ""), "server 2 it is 2048 transactions behind"),
-            (server(2, "", at, ""), "server 2 does not serve: it is still starting"),
-            (server(2, "read-only", at, ""), "server 2 it is cut off from the quorum"),
+            (server(2, "", at, ""), "server 2 does not serve: it is running, and only its log"),
+            (server(2, "read-only", at, ""), "server 2 serves read-only clients old data"),
             (server(2, "leader", at, ""), "ensemble server 1 leads in epoch 5; server 2 leads"),
             (metrics("zk_outstanding_requests 500"), ""),
             (metrics("zk_outstanding_requests 501"), "server 2 501 requests are outstanding"),

@@ -116,13 +116,18 @@ pub fn reasons(servers: &[Server]) -> Vec<String> {
     servers.iter().filter_map(line).collect()
 }
 
-/// Returns the ids of the participants whose state is one of `states`.
+/// Returns the ids of the participants whose state is one of `states`. One that runs as an
+/// observer does not serve as a participant.
 pub(crate) fn voters_in(
     config: &EnsembleConfig,
     servers: &[Server],
     states: &[State],
 ) -> Vec<ServerId> {
-    let state = |id| servers.iter().find(|server| server.id == Some(id)).map(State::of);
+    let of = |it: &Server| match it.mode() {
+        Some(Mode::Observer) => State::NotServing,
+        _ => State::of(it),
+    };
+    let state = |id| servers.iter().find(|server| server.id == Some(id)).map(of);
     config.voters().filter(|id| states.contains(&state(*id).unwrap_or(State::Unknown))).collect()
 }
 
@@ -141,9 +146,8 @@ fn of_members(config: &EnsembleConfig, servers: &[Server]) -> (Availability, Str
             Some(witness) => (
                 Availability::Unknown,
                 format!(
-                    "Only {count} are confirmed to serve, but {} still reports a quorum. Either \
-                     the quorum has just been lost, or the other members are not at the addresses \
-                     shown. Run the command again, with all members in --connect.",
+                    "Only {count} are confirmed to serve, but {} still reports a quorum. Run \
+                     the command again, with all members in --connect.",
                     witness.name()
                 ),
             ),
@@ -269,7 +273,8 @@ mod tests {
     use super::*;
     use crate::report::Report;
 
-    /// One server for each letter: Leader, Serving, Not serving, Down, Timeout, ? for no address.
+    /// One server for each letter: Leader, Serving, Observing, Not serving, Down, Timeout, or ? for
+    /// no address.
     fn servers(letters: &str) -> Vec<Server> {
         let server = |(id, letter)| {
             let mut server = Server { id: Some(id), ..Server::default() };
@@ -277,6 +282,7 @@ mod tests {
             match letter {
                 'S' => server.summary.mode = Some(Mode::Follower),
                 'L' => server.summary.mode = Some(Mode::Leader),
+                'O' => server.summary.mode = Some(Mode::Observer),
                 'D' => server.unreachable = Some(Unreachable::Refused),
                 'T' => server.unreachable = Some(Unreachable::Timeout(Duration::from_secs(2))),
                 _ => {}
@@ -295,8 +301,8 @@ mod tests {
     fn members_that_cannot_be_asked_are_never_a_lost_quorum() {
         use Availability::{NotServing, Serving, Unknown};
         for (letters, availability, part) in [
-            ("SSS", Serving, "3 of 3 participants serve: any one of them may fail."),
-            ("SSSSS", Serving, "any two of them may fail."),
+            ("SSS", Serving, "3 of 3 participants serve: a quorum can spare any one, but"),
+            ("SSSSS", Serving, "a quorum can spare any two, but"),
             ("SSD", Serving, "if one more fails"),
             ("STT", Unknown, "too few answer to confirm it"),
             ("SST", Unknown, "their leader does not answer"),
@@ -304,6 +310,8 @@ mod tests {
             ("S??", Serving, "has a quorum"),
             ("SDT", Unknown, "too few answer to confirm it"),
             ("SDD", Unknown, "server 1 still reports a quorum"),
+            ("LSO", Serving, "2 of 3 participants serve: if one more fails"),
+            ("LDO", Unknown, "Only 1 of 3 participants"),
             ("NTT", Unknown, "could not be asked"),
             ("NDT", NotServing, "no quorum"),
             ("NDD", NotServing, "no quorum"),

@@ -291,27 +291,15 @@ fn empty_members(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<
             ),
         });
     }
-    let (evidence, advice) = match survivor {
-        Some(survivor) => (
-            "an empty member cannot stand in for one that has data".to_owned(),
-            format!(
-                "Start the other members. If they run, `oxkeeper check` on their hosts shows why \
-                 they cannot connect. Only if their data is lost too, run `oxkeeper recover` on \
-                 {}. {SEE_MAJORITY}",
-                survivor.name()
-            ),
-        ),
-        None => (
-            "no member that answers reports any data".to_owned(),
-            format!(
-                "A new ensemble forms as soon as a majority of its members run and reach each \
-                 other, which `oxkeeper check` tests. If it is not new, start the members that \
-                 have data first. {SEE_MAJORITY}"
-            ),
-        ),
-    };
+    let recovery = survivor.map(|it| {
+        format!("Only if their data is lost too, run `oxkeeper recover` on {}. ", it.name())
+    });
+    let advice = format!(
+        "Unless the ensemble is new, start the members that have data. {}{SEE_MAJORITY}",
+        recovery.unwrap_or_default()
+    );
     let summary = format!("No leader was found, and {fact}.");
-    Some(Situation { kind: Kind::EmptyMembers, summary, evidence, advice })
+    Some(Situation { kind: Kind::EmptyMembers, summary, evidence: fact, advice })
 }
 
 /// Whether the members that are not `empty` are too few for a quorum.

@@ -153,7 +153,6 @@ fn hints(ensemble: &Ensemble) -> Vec<String> {
     let mut hints = Vec::new();
     hints.extend(regaining_the_quorum(ensemble));
     hints.extend(expiry_delay(ensemble));
-    hints.extend(unchecked_links(&ensemble.servers));
     hints.extend(guard::hints(&ensemble.servers));
     hints.extend(backup::several_uploaders(ensemble));
     hints.extend(backup::hint(ensemble));
@@ -183,19 +182,6 @@ fn hints(ensemble: &Ensemble) -> Vec<String> {
         );
     }
     hints
-}
-
-/// Names the followers between which a broken link would go unnoticed until the next election.
-fn unchecked_links(servers: &[Server]) -> Option<String> {
-    let is_unchecked = |it: &&Server| it.mode() == Some(Mode::Follower) && it.evidence().is_none();
-    let ids = Vec::from_iter(servers.iter().filter(is_unchecked).filter_map(|it| it.id));
-    (ids.len() > 1).then(|| {
-        format!(
-            "An election may need {} to reach each other. Their release does not check that, so it \
-             is assumed.",
-            server_list(&ids)
-        )
-    })
 }
 
 /// Explains why the locks of dead clients are not freed yet.

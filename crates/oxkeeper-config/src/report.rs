@@ -11,12 +11,14 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 mod evidence;
 mod guard;
 mod roles;
+mod waits_for;
 
 pub use evidence::{
     DataFiles, Evidence, LinkError, Recent, Refusals, UnreachableVoter, Usage, Wait, Waits,
 };
 pub use guard::{Guard, GuardLevel, GuardMemory, GuardResource, GuardUser};
 pub use roles::{Mode, Phase};
+pub use waits_for::WaitsFor;
 
 /// The four-letter command.
 pub const COMMAND: &str = "oxst";
@@ -92,6 +94,9 @@ pub struct Report {
     /// Set while a server without data does not serve because of its backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaits_backup: Option<BackupWait>,
+    /// Set while the server neither serves nor is part of a quorum. Release 0.6.0 does not send it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<WaitsFor>,
     /// By how many ms the server's clock was ahead of the reader's when [`Report::read`] ran.
     #[serde(skip)]
     pub clock_ahead_ms: Option<i64>,

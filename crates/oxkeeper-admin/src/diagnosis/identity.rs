@@ -73,12 +73,6 @@ pub fn why_not_serving(server: &Server) -> Option<Problem> {
     })
 }
 
-/// Reports a server without data that does not begin with an empty tree because of its backup.
-pub fn awaited_backup(server: &Server) -> Option<Problem> {
-    let wait = server.report.as_ref()?.awaits_backup?;
-    Some(Problem::of(server, Kind::AwaitsRestore, wait.reason()).advise(wait.advice()))
-}
-
 /// Reports a member on which `oxkeeper recover` was run in vain.
 pub fn dropped_recovery(server: &Server) -> Option<Problem> {
     let text = "has dropped the request of `oxkeeper recover`, so no recovery took place and no \

@@ -17,7 +17,8 @@ pub(super) fn ensemble(size: i64, first: &Value) -> Ensemble {
         let mut server = Server::at(HostPort { host: format!("zk{id}"), port: 2181 });
         server.summary.mode = Some(if id == size { Mode::Leader } else { Mode::Follower });
         let quiet = json!({"uptime_ms": 900_000, "settings": {"tickTime": "2000"}});
-        let evidence = if id == 1 { first } else { &quiet };
+        let mut evidence = if id == 1 { first.clone() } else { quiet };
+        evidence.as_object_mut().unwrap().entry("uses_logins").or_insert(json!(false));
         server.add_report(&json!({"format": 1, "server_id": id, "evidence": evidence}).to_string());
         assert!(server.evidence().is_some(), "{evidence}");
         server
@@ -38,7 +39,7 @@ pub(super) fn recent(minute: u64, ten: u64, age_s: u64) -> Value {
 }
 
 fn cut_from_second() -> Value {
-    json!({"unreachable_voters": [{"server_id": 2, "election_port_ms": 30_000}]})
+    json!({"link_errors": [{"server_id": 2, "port": "election", "error": "timed out"}]})
 }
 
 /// Lists the kinds, with `!` after a problem, and `!!` after one that blocks a migration.
@@ -109,11 +110,73 @@ fn crashes_of_different_members_add_up() {
 }
 
 #[test]
-fn a_link_that_neither_end_checks_is_named() {
+fn failures_are_allowed_only_over_links_that_were_tested_with_their_login() {
+    let logins = |ids: &[i64]| json!({"uses_logins": true, "logged_in_to": ids});
+    for (second, end) in [
+        (logins(&[1, 3]), "any one of them may fail."),
+        (logins(&[3]), "but the links from server 2 are untested."),
+        (json!({"uses_logins": false}), "but the links from server 2 are untested."),
+        (json!({}), "but the links from server 2 are untested."),
+        (Value::Null, "a quorum can spare any one, but the links from server 2 are untested."),
+    ] {
+        let mut seen = ensemble(3, &logins(&[2, 3]));
+        seen.servers[1].add_report(&json!({"format": 1, "evidence": second}).to_string());
+        seen.servers[2].add_report(&json!({"format": 1, "evidence": logins(&[1, 2])}).to_string());
+        let summary = Overview::of(&seen).health.summary;
+        assert!(summary.ends_with(end), "{second}: {summary}");
+    }
+}
+
+#[test]
+fn a_refusal_is_quoted_only_for_the_member_and_the_port_that_it_concerns() {
+    let refusal = |id, port| json!({"server_id": id, "port": port, "error": "a wrong password"});
+    for (evidence, is_quoted) in [
+        (json!({"refused_members": [refusal(3, "election"), refusal(1, "election")]}), true),
+        (json!({"refused_members": [refusal(3, "election"), refusal(1, "quorum")]}), false),
+        (json!({"refused_peer": refusal(1, "election")}), false),
+    ] {
+        let (mut seen, mut evidence) = (ensemble(3, &cut_from_second()), evidence);
+        evidence["uptime_ms"] = json!(900_000);
+        seen.servers[1].add_report(&json!({"format": 1, "evidence": evidence}).to_string());
+        assert_eq!(diagnose(&seen)[0].evidence.contains("password"), is_quoted, "{evidence}");
+    }
+}
+
+/// Builds an ensemble whose first member does not serve, and has this report.
+fn with_waiting_member(mut report: Value) -> Ensemble {
     let mut seen = ensemble(3, &json!({}));
-    for (follower, is_named) in [(0, false), (1, true)] {
-        seen.servers[follower].report = None;
-        assert_eq!(Status::of(&seen).hints.concat().contains("servers 1 and 2"), is_named);
+    report["format"] = json!(1);
+    seen.servers[0].summary.mode = None;
+    seen.servers[0].add_report(&report.to_string());
+    seen
+}
+
+#[test]
+fn a_member_is_said_to_wait_only_for_what_it_reports() {
+    for (waits_for, end) in [
+        (json!({"what": "data", "servers": [2]}), "waiting for server 2, which may have the data"),
+        (json!({"what": "votes", "missing": [2, 3], "emptied": []}), "from servers 2 and 3"),
+        (json!({"what": "votes", "missing": [], "emptied": [2]}), "of the emptied server 2"),
+        (json!({"what": "leader", "server": 3}), "waiting for its leader, server 3"),
+        (json!({"what": "followers", "missing": [2]}), "not been joined by server 2"),
+        (json!({"what": "backup", "timeline": 4}), "its backup has some in timeline 4"),
+        (json!({"what": "of-a-later-release"}), "only its log gives the reason"),
+        (Value::Null, "only its log gives the reason"),
+    ] {
+        let found = diagnose(&with_waiting_member(json!({"waits_for": waits_for})));
+        assert!(found.len() == 1 && found[0].evidence.ends_with(end), "{found:?}");
+    }
+}
+
+#[test]
+fn a_members_own_disk_comes_before_its_timeouts() {
+    let mut evidence = cut_from_second();
+    evidence["join_error"] = json!({"server_id": 3, "error": "nothing was received"});
+    for (ms, first) in [(4_000, "awaits-disk!!"), (25_000, "stalled-disk!! awaits-disk!!")] {
+        evidence["disk_stalled_ms"] = json!(ms);
+        let report = json!({"waits_for": {"what": "disk", "ms": ms}, "evidence": evidence});
+        let expected = format!("{first} broken-link!! join-failed!!");
+        assert_eq!(kinds(&with_waiting_member(report)), expected);
     }
 }
 
@@ -134,6 +197,11 @@ fn fault_tolerance_counts_links_resources_and_storms() {
     for (size, evidence, end) in [
         (3, cut_from_second(), "each other: the loss of one member could end the quorum."),
         (5, cut_from_second(), "each other: any one of them may fail."),
+        (7, json!({}), "serve: any three of them may fail."),
+        (8, json!({}), "serve: any three of them may fail."),
+        (9, json!({}), "serve: any four of them may fail."),
+        (7, cut_from_second(), "each other: any two of them may fail."),
+        (9, json!({"log_disk": usage(97, 9)}), "at risk: any three of them may fail."),
         (3, json!({"memory": usage(90, 9)}), "could end the quorum."),
         (5, json!({"log_disk": usage(97, 9)}), "server 1 is at risk: any one of them may fail."),
         (3, json!({"data_files": "deleted"}), "could end the quorum."),

@@ -189,7 +189,8 @@ mod tests {
         assert_eq!(
             all.notes(),
             "\
-3 of 3 participants serve: any one of them may fail. Configuration version 100000000.
+3 of 3 participants serve: a quorum can spare any one, but the links from servers 1, 2 and 3 are \
+untested. Configuration version 100000000.
 ! server 4: no answer: connection refused: nothing is listening on its client port
 "
         );

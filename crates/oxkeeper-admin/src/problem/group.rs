@@ -32,10 +32,7 @@ impl Group {
                 }
             }
         }
-        // Within a rank, a kind with more symptoms may explain one with fewer.
-        groups.sort_by_key(|it| {
-            (Reverse(it.severity), it.kind.presentation().0, Reverse(it.kind.symptoms().len()))
-        });
+        groups.sort_by_key(|it| (Reverse(it.severity), it.kind.order()));
         let mut causes = Vec::<Group>::new();
         for group in groups {
             match causes.iter_mut().find(|cause| cause.explains(&group)) {
@@ -48,9 +45,8 @@ impl Group {
 
     fn explains(&self, other: &Group) -> bool {
         let own = self.members();
-        let is_everywhere = own.is_empty() || other.kind == Kind::NoQuorum;
         self.kind.symptoms().contains(&other.kind)
-            && (is_everywhere || other.members().iter().all(|name| own.contains(name)))
+            && (own.is_empty() || other.members().iter().all(|name| own.contains(name)))
     }
 
     /// Returns the members, and the other ends of their links.

@@ -1,15 +1,15 @@
 //! The table of all kinds of problems.
 
+use std::cmp::Reverse;
+
 /// The place of a finding among those of the same severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
     /// A state of the whole ensemble, which explains most other findings.
     Situation,
-    /// An error between two members, which the finding quotes.
-    Link,
-    /// A condition of a host or a setting.
+    /// A condition that a member has measured on itself, or a setting.
     Cause,
-    /// Something has failed, for a reason that may be among the causes.
+    /// Something has failed or timed out, for a reason that may be among the causes.
     Fault,
     /// An effect that has many possible reasons.
     Symptom,
@@ -77,14 +77,14 @@ kinds! {
     MemberNotServing    "member-not-serving"    BLOCKS Symptom   "A member does not serve" CHECK "A member does not come back";
     FollowerMissing     "follower-missing"      BLOCKS Symptom   "A follower is missing" MEMBERS "A member does not come back";
     NameOnLoopback      "name-on-loopback"      BLOCKS Situation "A host name resolves to loopback" CHECK "Members cannot reach each other";
-    BrokenLink          "broken-link"           BLOCKS Link      "Members cannot reach each other" CHECK "Members cannot reach each other";
-    JoinFailed          "join-failed"           BLOCKS Link      "A member cannot join" CHECK "A member does not come back";
+    BrokenLink          "broken-link"           BLOCKS Fault     "Members cannot reach each other" CHECK "Members cannot reach each other";
+    JoinFailed          "join-failed"           BLOCKS Fault     "A member cannot join" CHECK "A member does not come back";
     Split               "split"                 BLOCKS Situation "The ensemble is split" MEMBERS "Members belong to different ensembles";
     TwoLeaders          "two-leaders"           BLOCKS Situation "There are two leaders" MEMBERS "Two leaders, or a leader that is cut off";
     CutOffLeader        "cut-off-leader"        BLOCKS Situation "The leader is cut off" CHECK "Two leaders, or a leader that is cut off";
     RefusedLeader       "refused-leader"        BLOCKS Situation "A member refuses the leader" EVENTS "Members belong to different ensembles";
     LostMajority        "lost-majority"         BLOCKS Situation "A majority has lost its data" CHECK "A majority has lost its data";
-    EmptyMembers        "empty-members"         BLOCKS Cause     "Members are empty" CHECK "A majority has lost its data";
+    EmptyMembers        "empty-members"         BLOCKS Symptom   "Members are empty" CHECK "A majority has lost its data";
     AwaitsRestore       "awaits-restore"        BLOCKS Situation "An empty server waits for its backup" CHECK "All disks are lost";
     RecoveryPending     "recovery-pending"      BLOCKS Situation "A recovery is pending" EVENTS "A majority has lost its data";
     RecoveryDropped     "recovery-dropped"      ALLOWS Cause     "A recovery was dropped" EVENTS "A recovery was dropped";
@@ -99,6 +99,7 @@ kinds! {
     Overloaded          "overloaded"            BLOCKS Symptom   "Requests pile up" TOP "Writes are slow";
     SlowDisk            "slow-disk"             BLOCKS Cause     "A disk is slow" CHECK "Writes are slow";
     StalledDisk         "stalled-disk"          BLOCKS Cause     "A disk has stalled" CHECK "Writes are slow";
+    AwaitsDisk          "awaits-disk"           BLOCKS Cause     "A member waits for its disk" CHECK "Writes are slow";
     Descriptors         "descriptors"           BLOCKS Cause     "File descriptors are running out" HOSTS "Connections are refused";
     CertificateExpiry   "certificate-expiry"    BLOCKS Cause     "A certificate expires" CHECK "A certificate expires";
     CertificateRefused  "certificate-refused"   BLOCKS Cause     "A new certificate cannot be loaded" CHECK "A certificate expires";
@@ -138,15 +139,18 @@ kinds! {
 }
 
 impl Kind {
-    /// Returns the kinds that this one explains, if they concern the same members.
+    /// Returns the key that sorts causes first. Within a rank, a kind with more symptoms may explain
+    /// one with fewer.
+    pub(crate) fn order(self) -> impl Ord {
+        (self.presentation().0, Reverse(self.symptoms().len()))
+    }
+
+    /// Returns the kinds that this one explains, if they concern the same members. The report of
+    /// what a member waits for is never among them, so that it is always printed.
     pub(super) fn symptoms(self) -> &'static [Kind] {
         use Kind::*;
         match self {
-            NameOnLoopback => &[NoQuorum, MemberNotServing, BrokenLink],
-            LostMajority => &[NoQuorum],
-            MemberDown => &[NoQuorum],
-            BrokenLink => &[NoQuorum, MemberNotServing, FollowerMissing],
-            JoinFailed => &[NoQuorum, MemberNotServing],
+            NameOnLoopback => &[BrokenLink],
             StalledDisk => &[SlowDisk, Lagging, Overloaded],
             SlowDisk | SlowNetwork => &[Lagging, Overloaded],
             GuardMemory => &[MemoryFull, GuardRefusals],

@@ -59,8 +59,6 @@ pub const FAILED_REQUESTS: u64 = 1000;
 pub const ROUTINE_PERCENT: u8 = 5;
 /// A burst of expiries, refusals or failures is over after a pause of this length, in ms.
 pub const BURST_PAUSE_MS: u64 = 15_000;
-/// The time that the other voters get to notice that a member has started, in ms.
-pub const LINK_GRACE_MS: u64 = 20_000;
 /// An error of a link counts only if its other end had run for this many ms by then.
 pub const START_GRACE_MS: u64 = 3_000;
 /// A sequence counter with fewer numbers left is more than a warning.

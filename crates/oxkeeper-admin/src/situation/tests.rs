@@ -53,7 +53,13 @@ fn each_situation_has_a_next_command_and_no_reassuring_summary() {
     ] {
         let Overview { situation, health, status, .. } = Overview::of(&ensemble(members));
         assert_eq!(situation, Some(kind), "{members}");
-        assert!(status.problems[0].text().contains("`oxkeeper "), "{status:?}");
+        // Empty members wait for a reason that other findings give, such as a member that is down.
+        let at = status.problems.iter().position(|it| it.kind == kind).unwrap();
+        let text = status.problems[at].text();
+        match kind {
+            Kind::EmptyMembers => assert!(text.ends_with(SEE_MAJORITY), "{status:?}"),
+            _ => assert!(at == 0 && text.contains("`oxkeeper "), "{status:?}"),
+        }
         for text in [health.summary, status.margin.unwrap_or_default()] {
             assert!(!text.contains("fail") && !text.contains("has a quorum"), "{members}: {text}");
         }

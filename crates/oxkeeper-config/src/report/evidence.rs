@@ -87,10 +87,16 @@ pub struct Evidence {
     /// Why this member's last attempt to lead, follow or observe has failed, until one succeeds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub join_error: Option<LinkError>,
-    /// Why this member last closed a connection to its election or quorum port, if that was recent.
-    /// Any host may have opened it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub refused_peer: Option<LinkError>,
+    /// Why this member has recently closed connections that came from the address of another
+    /// member. Members that share an address each get an entry.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub refused_members: Vec<LinkError>,
+    /// Whether this member logs in to the others with SASL, or requires that of them. It is `None`
+    /// from a standalone server and from release 0.6.0, whose probes do not log in.
+    pub uses_logins: Option<bool>,
+    /// The voters that have accepted the login of this member's last probe.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub logged_in_to: Vec<ServerId>,
     /// The state of the guard, without its `users`. It is `None` if the server has no guard.
     pub guard: Option<Guard>,
     /// Whether the server's release keeps lock-downs when it leads. Release 0.6.0 lets only the
@@ -144,7 +150,7 @@ impl LinkError {
         }
     }
 
-    /// Describes [`Evidence::refused_peer`] as the predicate of a sentence.
+    /// Describes an entry of [`Evidence::refused_members`] as the predicate of a sentence.
     pub fn of_refusal(&self) -> String {
         let LinkError { port, address, error, .. } = self;
         let text = format!("closed a connection from {address} to its {port} port: {error}");

@@ -61,6 +61,7 @@ mod listings;
 mod metrics;
 mod probe;
 mod quorum;
+mod waits_for;
 
 /// How long a busy replica may take to answer before the server counts as not serving.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(5);
@@ -143,6 +144,10 @@ struct Role {
     phase: &'static str,
     transfer: Option<oxkeeper_config::report::Transfer>,
     failed_join: Option<FailedJoin>,
+    /// What this member needs from the others before it can serve.
+    waits_for: Option<oxkeeper_config::report::WaitsFor>,
+    /// See [`Zab::waits_for_disk`].
+    waits_for_disk: bool,
     /// Observers that learn from this server.
     observers: Vec<Observer>,
     /// Buffers that wait for each learner.
@@ -505,6 +510,8 @@ fn look(replica: &Replica, io: &IoHandles) -> Role {
         phase: zab.map_or("", |zab| phase_name(zab.phase())),
         transfer: io.peers.as_ref().and_then(Peers::leader).and_then(|link| link.transfer()),
         failed_join: replica.failed_join().cloned(),
+        waits_for: zab.and_then(waits_for::of_member),
+        waits_for_disk: zab.is_some_and(Zab::waits_for_disk),
         observers,
         queues,
         proposal_queue: zab.map_or((0, 0), |zab| (zab.queued_bytes(), zab.queue_limit())),

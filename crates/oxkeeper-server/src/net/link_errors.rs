@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use oxkeeper_config::report::LinkError;
@@ -22,6 +22,8 @@ pub const GRACE: Duration = Duration::from_secs(3);
 pub const MAX_AGE: Duration = Duration::from_secs(90);
 /// A refusal is forgotten sooner, because no later success can be told to belong to it.
 const MAX_REFUSAL_AGE: Duration = Duration::from_secs(30);
+/// Maximum number of refusals that are kept. Any host can cause one.
+const MAX_REFUSALS: usize = 64;
 /// Maximum length of an error in characters. It may quote what the other side has sent.
 const MAX_CHARS: usize = 400;
 
@@ -83,8 +85,10 @@ struct Errors {
     linked: BTreeMap<ServerId, Instant>,
     /// How the last connection to a leader has ended.
     leader: Option<Failure>,
-    /// The last connection that this server has closed, with the name of its port.
-    refusal: Option<(&'static str, Failure)>,
+    /// The last connection that this server has closed, by its source and the name of its port.
+    refusals: BTreeMap<(IpAddr, &'static str), Failure>,
+    /// The addresses of the other members, as they were last resolved.
+    hosts: BTreeMap<ServerId, Vec<IpAddr>>,
     /// Why the quorum port could not be opened in the last attempt to lead.
     listener: Option<Failure>,
 }
@@ -129,8 +133,22 @@ impl LinkErrors {
 
     /// Notes that this server has closed a connection to one of its ports.
     pub fn refused(&self, port: &'static str, from: SocketAddr, reason: &str) {
-        let host = from.ip().to_canonical().to_string();
-        self.0.lock().refusal = Some((port, Failure::after(None, host, &reason)));
+        let (host, refusals) = (from.ip().to_canonical(), &mut self.0.lock().refusals);
+        refusals.insert((host, port), Failure::after(None, host.to_string(), &reason));
+        if MAX_REFUSALS < refusals.len() {
+            let oldest = refusals.iter().min_by_key(|(_, it)| it.last).map(|(key, _)| *key);
+            refusals.retain(|key, _| Some(*key) != oldest);
+        }
+    }
+
+    /// Whether a refusal is recent. Only then are the addresses of the members needed.
+    pub fn has_refusals(&self) -> bool {
+        self.0.lock().refusals.values().any(|it| it.last.elapsed() < MAX_REFUSAL_AGE)
+    }
+
+    /// Replaces the addresses by which refusals are attributed to the other members.
+    pub fn set_hosts(&self, hosts: BTreeMap<ServerId, Vec<IpAddr>>) {
+        self.0.lock().hosts = hosts;
     }
 
     /// Returns the errors of the election connections that keep failing.
@@ -153,11 +171,16 @@ impl LinkErrors {
         Some(failure.as_ref()?.report(leader, QUORUM))
     }
 
-    /// Returns the last refusal, if it is recent.
-    pub fn last_refusal(&self) -> Option<LinkError> {
+    /// Returns the recent refusals of connections that came from the address of a member. Those of
+    /// other hosts, such as health checks, say nothing about a link.
+    pub fn refusals_of_members(&self) -> Vec<LinkError> {
         let errors = self.0.lock();
-        let (port, failure) = errors.refusal.as_ref()?;
-        (failure.last.elapsed() < MAX_REFUSAL_AGE).then(|| failure.report(None, port))
+        let recent = errors.refusals.iter().filter(|(_, it)| it.last.elapsed() < MAX_REFUSAL_AGE);
+        let attributed = recent.flat_map(|((host, port), failure)| {
+            let members = errors.hosts.iter().filter(|(_, hosts)| hosts.contains(host));
+            members.map(|(id, _)| failure.report(Some(*id), port))
+        });
+        attributed.collect()
     }
 }
 
@@ -188,7 +211,21 @@ mod tests {
         let errors = LinkErrors::default();
         let text = format!("user \u{1b}[2J\n{}", "x".repeat(5000));
         errors.refused(ELECTION, "127.0.0.1:5".parse().unwrap(), &text);
-        let error = errors.last_refusal().unwrap().error;
+        errors.set_hosts([(2, vec![[127, 0, 0, 1].into()])].into());
+        let error = &errors.refusals_of_members()[0].error;
         assert!(error.len() == MAX_CHARS && !error.contains(char::is_control), "{error}");
+    }
+
+    #[test]
+    fn refusals_of_other_hosts_are_bounded_and_not_reported() {
+        let errors = LinkErrors::default();
+        let refuse = |host, reason| errors.refused(ELECTION, ([10, 0, 0, host], 5).into(), reason);
+        errors.set_hosts([(2, vec![[10, 0, 0, 2].into()])].into());
+        (10..200).for_each(|host| refuse(host, "a scan"));
+        refuse(2, "a wrong password");
+        refuse(9, "a health check");
+        let [refusal] = &errors.refusals_of_members()[..] else { panic!("one is expected") };
+        assert_eq!((refusal.server_id, &*refusal.error), (Some(2), "a wrong password"));
+        assert_eq!(errors.0.lock().refusals.len(), MAX_REFUSALS);
     }
 }

@@ -60,6 +60,44 @@ impl Zab {
         }
     }
 
+    /// Whether the disk has still to answer a request, or to flush a transaction.
+    pub fn waits_for_disk(&self) -> bool {
+        !self.core.disk_idle()
+    }
+
+    /// Whether this server's vote counts in an election now.
+    pub fn has_vote(&self) -> bool {
+        self.core.members.is_voter(self.core.config.me) && !self.abstains()
+    }
+
+    /// The voters that may have data, while this server is empty and looks for a leader. It helps
+    /// to found no ensemble until each of them has shown that it is empty too.
+    pub fn voters_that_may_have_data(&self) -> Vec<ServerId> {
+        match self.role {
+            Role::Looking => self.election.awaited_by_founding(&self.core.members),
+            _ => Vec::new(),
+        }
+    }
+
+    /// The other voters that this server lacks. A leader lacks those that have not introduced
+    /// themselves on its quorum port. Another server lacks those without an election connection,
+    /// and during an election also those that have sent no vote.
+    pub fn missing_voters(&self) -> Vec<ServerId> {
+        let is_present = |id| match self.role {
+            Role::Leading(_) => self.learners().any(|learner| learner.server == id),
+            Role::Looking => self.election.is_connected(id) && self.election.has_vote_of(id),
+            Role::Learning(_) | Role::Stopping => self.election.is_connected(id),
+        };
+        let others = self.core.members.voters().filter(|id| *id != self.core.config.me);
+        others.filter(|id| !is_present(*id)).collect()
+    }
+
+    /// The voters whose votes for this server do not count, because they have lost their data.
+    pub fn emptied_voters(&self) -> Vec<ServerId> {
+        let members = &self.core.members;
+        members.voters().filter(|id| members.voted.has_lost_data(*id)).collect()
+    }
+
     /// Whether the tree is exactly the result of the applied transactions, as far as Zab knows.
     /// False between a SNAP and the start of serving, and while a recovery overrules the history.
     pub fn has_exact_tree(&self) -> bool {

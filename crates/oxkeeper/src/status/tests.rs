@@ -46,8 +46,7 @@ ID  ADDRESS    ROLE      EPOCH         ZXID  LAG  CLIENTS  WATCHES  ZNODES  FSYN
 2   zk-1:2181  follower      1  0x10000000a    2        4        2       9   <=11     61M  3.9.5
 3   zk-2:2181  follower      1  0x10000000d    0        4        2       9   <=11     61M  3.9.5
 
-3 of 3 participants serve: any one of them may fail.
-An election may need servers 2 and 3 to reach each other. Their release does not check that, so it is assumed.
+3 of 3 participants serve: a quorum can spare any one, but the links from servers 1, 2 and 3 are untested.
 "
     );
     assert_eq!(exit_code(&status.status), ExitCode::SUCCESS);

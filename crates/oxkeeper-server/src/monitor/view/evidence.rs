@@ -15,11 +15,13 @@ use crate::monitor::metrics::{Metric, MetricValue};
 use crate::net::link_errors::{Failure, GRACE, MAX_AGE, QUORUM};
 
 impl Inspector {
-    /// Fills in the last errors of the links, and of the attempt to join.
+    /// Fills in the last errors of the links and of the attempt to join, and the tested logins.
     pub(super) fn add_link_errors(&self, join: Option<&FailedJoin>, evidence: &mut Evidence) {
         let Some(checks) = &self.peer_checks else { return };
         evidence.link_errors = checks.link_errors();
-        evidence.refused_peer = checks.errors().last_refusal();
+        evidence.refused_members = checks.errors().refusals_of_members();
+        evidence.uses_logins = Some(checks.uses_logins());
+        evidence.logged_in_to = checks.reach.logged_in_to();
         let Some(join) = join else { return };
         // Zab knows only that a socket has failed, and not why.
         let has_socket = join.leader.is_some() || join.lost == Lost::SteppedDown;

@@ -135,6 +135,7 @@ impl View<'_> {
         details.recovery_dropped = role.identity.recovery_dropped;
         let check = inspector.backup_check.as_ref().filter(|_| !role.in_quorum);
         details.awaits_backup = check.and_then(|check| check.wait());
+        details.waits_for = self.waits_for(details.awaits_backup);
         details.evidence = Some(self.gather_evidence());
         details
     }

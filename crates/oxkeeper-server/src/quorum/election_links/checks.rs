@@ -75,8 +75,14 @@ impl PeerChecks {
         &self.config.access.errors
     }
 
-    /// Returns the last error of each link that keeps failing. That of a real connection says more
-    /// than that of a probe, which does not log in.
+    /// Whether this server logs in to its peers with SASL, or requires that of them.
+    pub fn uses_logins(&self) -> bool {
+        let logins = &self.config.access.logins;
+        logins.logs_in() || logins.are_required()
+    }
+
+    /// Returns the last error of each link that keeps failing. That of a real connection is
+    /// preferred to that of a probe.
     pub fn link_errors(&self) -> Vec<LinkError> {
         let mut errors = self.errors().of_election();
         let is_known = |probe: &LinkError, errors: &[LinkError]| {

@@ -1,7 +1,8 @@
 //! Finds the voters that this server could not reach if an election began now.
 //!
 //! Followers do not need each other while the leader lives, so a firewall between them would go
-//! unnoticed. The probes have no effect on elections. Source: `docs/spec/operations.md` 3.8.
+//! unnoticed, and so would a login that one of them refuses. The probes have no effect on
+//! elections. Source: `docs/spec/operations.md` 3.8.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -10,15 +11,16 @@ use std::time::Duration;
 
 use oxkeeper_config::report::{LinkError, UnreachableVoter};
 use oxkeeper_names as names;
-use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_proto::failover::SUSPECTING;
+use oxkeeper_proto::quorum::InitialMessage;
+use oxkeeper_proto::{Encode, ServerId};
 use parking_lot::Mutex;
 use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use super::{Actor, ElectionEvent, handshake};
+use super::{Actor, ElectionEvent, NO_ID, handshake};
 use crate::net::link_errors::{ELECTION, Failure, QUORUM, address_list};
 
 /// The time between two rounds of probes.
@@ -27,6 +29,9 @@ pub const PROBE_INTERVAL: Duration = Duration::from_secs(4);
 const PROBE_LIMIT: Duration = Duration::from_millis(3800);
 /// An election connection that has delivered a frame within this time needs no probe.
 const HEARD_WITHIN: Duration = Duration::from_secs(3);
+/// The time until an accepted login is tried again on the same election connection. Each login is
+/// a line in the peer's log, and may be a request to the KDC.
+const LOGIN_INTERVAL: Duration = Duration::from_secs(300);
 /// A port is reported after this many failed probes in a row. One failure may be due to a pause of
 /// this server.
 const MIN_FAILURES: u32 = 2;
@@ -46,7 +51,10 @@ struct Peer {
     has_spoken: bool,
     /// Whether its election port has answered a probe since its election connection last changed.
     has_answered: bool,
+    /// When it accepted the last login, unless its election connection has changed since.
+    logged_in: Option<Instant>,
     election: Failures,
+    login: Failures,
     quorum: Failures,
 }
 
@@ -90,6 +98,12 @@ impl Peer {
     fn needs_election_probe(&self, is_linked: bool) -> bool {
         self.is_oxkeeper || !self.has_answered && (!is_linked || self.quorum.run.is_some())
     }
+
+    /// Whether to try a login. Apache ZooKeeper would dial a server without an id back.
+    fn needs_login_probe(&self) -> bool {
+        let is_due = self.logged_in.is_none_or(|at| LOGIN_INTERVAL <= at.elapsed());
+        self.is_oxkeeper && self.has_spoken && is_due
+    }
 }
 
 impl Reach {
@@ -98,18 +112,26 @@ impl Reach {
         let describe = |(id, peer): (&ServerId, &Peer)| {
             let mut voter = UnreachableVoter::default();
             voter.server_id = *id;
-            voter.election_port_ms = peer.election.reported_ms();
+            voter.election_port_ms = peer.election.reported_ms().or(peer.login.reported_ms());
             voter.quorum_port_ms = peer.quorum.reported_ms();
             voter.election_port_ms.or(voter.quorum_port_ms).map(|_| voter)
         };
         self.0.lock().iter().filter_map(describe).collect()
     }
 
+    /// Returns the voters that have accepted the last login.
+    pub fn logged_in_to(&self) -> Vec<ServerId> {
+        let peers = self.0.lock();
+        peers.iter().filter_map(|(id, peer)| peer.logged_in.and(Some(*id))).collect()
+    }
+
     /// Returns the last error of each port whose probes keep failing.
     pub(super) fn errors(&self) -> Vec<LinkError> {
         let mut errors = Vec::new();
         for (id, peer) in self.0.lock().iter() {
-            for (port, probes) in [(ELECTION, &peer.election), (QUORUM, &peer.quorum)] {
+            for (port, probes) in
+                [(ELECTION, &peer.election), (ELECTION, &peer.login), (QUORUM, &peer.quorum)]
+            {
                 if let (Some(failing_ms), Some(last)) = (probes.reported_ms(), &probes.last) {
                     let mut error = last.report(Some(*id), port);
                     error.failing_ms = failing_ms;
@@ -123,9 +145,10 @@ impl Reach {
     /// Follows the election connections, so that a restarted voter is reachable at once.
     pub(super) fn note(&self, event: &ElectionEvent) {
         match event {
-            ElectionEvent::Link { peer, .. } => {
-                self.update(*peer, |peer| (peer.has_spoken, peer.has_answered) = (false, false));
-            }
+            ElectionEvent::Link { peer, .. } => self.update(*peer, |peer| {
+                (peer.has_spoken, peer.has_answered, peer.logged_in) = (false, false, None);
+                peer.login.clear();
+            }),
             ElectionEvent::Notified { from, notification } => self.update(*from, |peer| {
                 if notification.state < SUSPECTING {
                     peer.is_oxkeeper = notification.identity.is_some();
@@ -157,12 +180,20 @@ impl Actor {
     /// Starts one round of probes. `leader` is `None` unless this server is in a quorum.
     pub(super) fn probe_voters(&mut self, leader: Option<ServerId>) {
         let (reach, begun) = (self.reach.clone(), Instant::now());
+        self.resolve_members();
         for (&id, peer) in reach.0.lock().iter_mut() {
             let (link, addresses) = (self.link(id), self.addresses(id));
+            let is_linked = link.is_some();
             let heard = link.and_then(|link| link.liveness().heard());
             let is_heard = heard.is_some_and(|heard| begun < heard + HEARD_WITHIN);
             let met_at = self.met.lock().get(id).and_then(|contact| contact.address);
-            if is_heard || addresses.is_empty() || !peer.needs_election_probe(link.is_some()) {
+            if !self.config.access.logins.logs_in() {
+                peer.logged_in = None;
+                peer.login.clear();
+            } else if peer.needs_login_probe() && !addresses.is_empty() {
+                self.probe_login(id, addresses.clone(), met_at);
+            }
+            if is_heard || addresses.is_empty() || !peer.needs_election_probe(is_linked) {
                 peer.election.clear();
             } else {
                 let (reach, config) = (reach.clone(), self.config.clone());
@@ -200,6 +231,49 @@ impl Actor {
                 });
             }
         }
+    }
+
+    /// Logs in to the election port of a voter, whose quorum port checks logins in the same way.
+    ///
+    /// The probe announces neither an id nor an address. The peer therefore closes the connection
+    /// after the login, and keeps its election connection to this server.
+    fn probe_login(&mut self, id: ServerId, addresses: Vec<HostPort>, met_at: Option<IpAddr>) {
+        let (reach, config, begun) = (self.reach.clone(), self.config.clone(), Instant::now());
+        let (protocol, wildcard) = (InitialMessage::V1, "0.0.0.0:1".to_owned());
+        let message = InitialMessage { protocol, server: NO_ID, addresses: wildcard }.to_bytes();
+        self.tasks.spawn(async move {
+            let result = handshake::call(&config, id, &addresses, met_at, &message).await;
+            reach.update(id, |peer| {
+                if Some(begun) < peer.login.cleared {
+                    return;
+                }
+                peer.logged_in = result.is_ok().then_some(begun);
+                peer.login.note(begun, result.is_ok());
+                if let Err(error) = result {
+                    peer.login.keep_error(&addresses, &error);
+                }
+            });
+        });
+    }
+
+    /// Looks up the addresses of the other members, if a refused connection may have been theirs.
+    fn resolve_members(&mut self) {
+        let errors = self.config.access.errors.clone();
+        if !errors.has_refusals() {
+            return;
+        }
+        let others = self.members.committed().servers.keys().filter(|id| **id != self.config.me);
+        let members = Vec::from_iter(others.map(|id| (*id, self.addresses(*id))));
+        self.tasks.spawn(async move {
+            let mut hosts = BTreeMap::<_, Vec<_>>::new();
+            for (id, addresses) in members {
+                for address in addresses {
+                    let found = names::resolve(&address).await.unwrap_or_default();
+                    hosts.entry(id).or_default().extend(found.iter().map(SocketAddr::ip));
+                }
+            }
+            errors.set_hosts(hosts);
+        });
     }
 }
 
