@@ -247,24 +247,6 @@ def test_directories_are_put_right_as_the_errors_say(tmp_path, clients):
     assert served(server.start(), clients) == FIRST_LOG
 
 
-def test_a_member_with_its_directory_moved_away_copies_the_data(tmp_path, clients):
-    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path).start()
-    member = group.followers()[0]
-    harms = {
-        "log": lambda: damage(logs(member.data)[-1], 0),
-        "epoch": lambda: (member.data / "version-2/currentEpoch").write_text("what"),
-    }
-    for name, harm in harms.items():
-        client = clients.open(member)
-        client.create(f"/{name}")
-        client.stop()
-        member.stop()
-        harm()
-        assert "move this member's version-2 directories away" in refusal(member.start())
-        (member.data / "version-2").rename(member.directory / name)
-        assert name in served(member.start(), clients)
-
-
 def test_members_that_all_lack_the_end_of_the_log_start_as_the_warning_says(tmp_path, clients):
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path).start()
     client = clients.open(group)

@@ -54,9 +54,6 @@ class Volume:
         _exchange(self.path, self._new_directory("replaced"))
         self._hidden = self._new_directory("hidden")
 
-    def move_files_away(self) -> None:
-        self.version_2.rename(self._new_directory("away") / "version-2")
-
     def copy_to_new_disk(self) -> Path:
         disk = self._new_directory("disk")
         harness.copy_directory(self.path, disk)

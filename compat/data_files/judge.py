@@ -21,7 +21,6 @@ CONNECTION_ERRORS = (rawclient.Closed, OSError)
 #: Matches the lines of a log that may say why a server does not serve.
 FATAL = r"ERROR \[main:server\S+ - (?!Exiting)|^(Caused by: )?java\S+Exception"
 SAVE, RECOVER, ACCEPT = "oxkeeper save", "oxkeeper recover", "oxkeeper.acceptLostTail=true"
-REPLACE = "move this member's version-2 directories away"
 
 
 class Fault(StrEnum):
@@ -177,13 +176,6 @@ class Judge:
     def _take_step_after_start(self, trees: dict[Member, Tree]) -> str | None:
         """Takes the step that the log or `status` names for the servers that do not serve, and returns it."""
         refusing = [member for member in self.site.members if member not in trees and member.kind == OURS]
-        has_quorum = 2 * len(trees) > len(self.site.members)
-        if has_quorum and (damaged := [it for it in refusing if not it.alive() and REPLACE in it.last_log()]):
-            self.site.stop(damaged)
-            for volume in [volume for member in damaged for volume in member.volumes]:
-                volume.move_files_away()
-            self.site.start(damaged)
-            return REPLACE
         findings = self.site.findings()
         told = [
             member

@@ -17,10 +17,12 @@ LIMIT_S = 60
 #: A started server gets this long for its snapshot before a job reads or deletes its files.
 SETTLE_S = 3
 #: Servers count as unable to serve when `status` has given one of these reasons for `DEADLOCK_S`.
-DEADLOCKS = {"lost-majority", "empty-members", "refused-leader", "split"}
+DEADLOCKS = {"lost-majority", "damaged-majority", "empty-members", "refused-leader", "split"}
 DEADLOCK_S = 5
+#: The kinds of finding about a member that has no vote until a leader has synchronized it.
+WITHOUT_VOTE = {"lost-tail", "damaged-files"}
 #: The kinds of finding that tell an operator that data is missing or in danger.
-DATA_KINDS = DEADLOCKS | {"data-files-missing", "lost-tail", "digest-mismatch"}
+DATA_KINDS = DEADLOCKS | WITHOUT_VOTE | {"data-files-missing", "digest-mismatch"}
 #: Flags for every start of Apache ZooKeeper; see `archive_classes`.
 _jvm_flags: list[str] = []
 
@@ -171,7 +173,7 @@ class Site:
             findings = self.findings()
             now = time.monotonic()
             next_status = now + 0.7
-            without_vote = {finding.member for finding in findings if finding.kind == "lost-tail"}
+            without_vote = {finding.member for finding in findings if finding.kind in WITHOUT_VOTE}
             lacks_quorum = not serving and 2 * len(set(running) - without_vote) < len(self.members)
             if not lacks_quorum and not any(finding.kind in DEADLOCKS for finding in findings):
                 deadlocked_since = None

@@ -46,10 +46,10 @@ def report_deletions(results: list[Result]) -> None:
         return
     counts = Counter((deletion.target, deletion.moment) for deletion in deletions)
     rows = [[target, *(counts[target, moment] for moment in Moment)] for target in Target]
-    served, refusals = sum(it.served_with_partner for it in results), sum(it.refusals for it in results)
+    served, replaced = sum(it.served_with_partner for it in results), sum(it.replacements for it in results)
     sentence = (
         f"Files were deleted before {len(deletions)} cuts. The victim then served with only one other member "
-        f"{served} times, and refused to start and was emptied {refusals} times."
+        f"{served} times, and had its files replaced by the leader {replaced} times."
     )
     table(sentence, ["deleted", *(f"cut {moment}" for moment in Moment)], rows)
 

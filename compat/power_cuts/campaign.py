@@ -65,8 +65,8 @@ class Result:
     deletions: list[Deletion] = field(default_factory=list)
     #: The number of deletions after which the victim and its partner have served without the other members.
     served_with_partner: int = 0
-    #: The number of deletions after which the victim has refused to start.
-    refusals: int = 0
+    #: The number of deletions after which the victim could not load its files, and copied the leader's data.
+    replacements: int = 0
 
 
 class Campaign:
@@ -189,13 +189,8 @@ class Campaign:
                 break
             time.sleep(0.02)
         self._start(server for server in self.ensemble if server not in pair)
-        harness.until(lambda: not victim.alive() or victim.serving(), 40, f"{victim} serves or refuses to start")
-        if not victim.alive():
-            deletion.check_refusal(victim.wait_exit(20))
-            self.result.refusals += 1
-            self._check()
-            deletion.empty_victim()
-            self._start([victim])
+        victim.wait_serving()
+        self.result.replacements += deletion.remove_damaged_files()
 
     def _check(self) -> None:
         for server in self.ensemble.wait_serving():
@@ -285,11 +280,8 @@ class Campaign:
             # XFS does not flush the metadata that its recovery writes, and cannot mount if the next cut tears it.
             volume.sync()
         for server in [server for server in self.ensemble if server.process]:
-            if (status := server.wait_exit(20)) == -signal.SIGKILL:
-                continue
-            if not (is_start and self.deletion and server is self.deletion.victim):
+            if (status := server.wait_exit(20)) != -signal.SIGKILL:
                 raise AssertionError(f"{server} has ended with exit status {status}:\n{server.log_tail()}")
-            self.deletion.check_refusal(status)
         self.result.lost_sectors += sum(loss.lost_sectors for loss in losses)
         interrupted = {activity for files in watched for activity in files.interrupted()}
         if are_waiting and any(loss.unflushed_sectors for loss in losses):

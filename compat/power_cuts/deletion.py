@@ -6,24 +6,22 @@ its short history for a complete one. It could then elect a leader with a member
 
 import enum
 import functools
+import json
 import math
 import random
-import shutil
 import subprocess
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
 
 from compat.power_cuts.activity import LOG, SNAPSHOT
-from compat.power_cuts.layout import data_directories
+from compat.power_cuts.layout import data_directories, mount_points
 from compat.support import commands, harness
 
 #: The limits of the time from a deletion to the cut. A server checks its files every 2 seconds.
 SHORTEST_DELAY_S, LONGEST_DELAY_S = 0.002, 4.0
 #: The share of the deletions during which the partner is paused.
 LAG_SHARE = 0.8
-#: A victim may refuse to start with a message that has one of these parts.
-REFUSALS = ("no valid snapshot found", "the log jumps from", "version-2 directories")
 
 
 class Target(enum.StrEnum):
@@ -123,16 +121,14 @@ class Deletion:
         files = (file for directory in data_directories(self.victim) for file in sorted(directory.iterdir()))
         self.survivors = [file.name for file in files]
 
-    def check_refusal(self, status: int) -> None:
-        """Fails unless the victim, which has ended with `status`, has refused to start with a known message."""
-        log = self.victim.log_text().rpartition("=== start ")[2]
-        ended = f"{self.victim} has ended with exit status {status}"
-        assert not self.is_saved, f"{ended}, although `oxkeeper save` had succeeded:\n{self.victim.log_tail()}"
-        last_lines = "\n".join(log.splitlines()[-3:])
-        assert status > 0 and any(part in last_lines for part in REFUSALS), f"{ended}:\n{self.victim.log_tail()}"
-
-    def empty_victim(self) -> None:
-        """Takes the `version-2` directories from a victim that has refused to start, as an operator would."""
-        for directory in data_directories(self.victim):
+    def remove_damaged_files(self) -> bool:
+        """Removes the files that the victim could not load and has set aside. Returns whether there were any."""
+        directories = mount_points(self.victim)
+        place = (directories[0], "--log-dir", directories[-1])
+        listed = commands.oxkeeper("log", "set-aside", "list", *place, "-o", "json").ok()
+        entries = [entry for entry in map(json.loads, listed.text.splitlines()) if entry["evidence"] == "damaged"]
+        assert not (entries and self.is_saved), f"{self.victim} found damage, although `oxkeeper save` had succeeded"
+        for entry in entries:
             # An operator would keep them, but they would fill the volume.
-            shutil.rmtree(directory)
+            commands.oxkeeper("log", "set-aside", "remove", *place, entry["number"]).ok()
+        return bool(entries)

@@ -6,5 +6,5 @@
 
 A trial takes three directories with a history of several epochs, of which every acknowledged write is known; damages
 one file of one or two of them; starts the servers in a drawn order; and reads what they serve. `trial` says what the
-outcomes mean. Losing an acknowledged write, or members that differ, is the one that must not be.
+outcomes mean. Losing an acknowledged write, or members that differ, must not be. Nor may the only damaged member stay out.
 """

@@ -19,6 +19,7 @@ def arguments():
     parser.add_argument("--histories", type=int, default=len(history.SHAPES), help="how many different ones to damage")
     parser.add_argument("--work", help="folder of histories, results and kept directories; may be used again")
     parser.add_argument("--worst", action="store_true", help="a damaged newest log beside a late member, always")
+    parser.add_argument("--one", action="store_true", help="never damage a second member")
     parser.add_argument("--all", action="store_true", help="describe every trial, not only those that must not be")
     return parser.parse_args()
 
@@ -28,7 +29,7 @@ def main():
     if reason := harness.unavailable(args.kind):
         sys.exit(reason)
     seed = random.SystemRandom().randrange(10**6) if args.seed is None else args.seed
-    runs = campaign.Campaign(args.kind, seed, args.work, args.histories, args.jobs, args.worst)
+    runs = campaign.Campaign(args.kind, seed, args.work, args.histories, args.jobs, args.worst, args.one)
     numbers = args.trial or range(args.first, args.first + args.trials)
     print(f"seed {seed}, {len(numbers)} trials, in {runs.work}", flush=True)
 

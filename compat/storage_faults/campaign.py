@@ -15,11 +15,11 @@ LONGEST_TRIAL_S = 300
 
 
 class Campaign:
-    def __init__(self, kind, seed, work=None, histories=len(history.SHAPES), jobs=2, worst=False):
+    def __init__(self, kind, seed, work=None, histories=len(history.SHAPES), jobs=2, worst=False, one=False):
         self.kind, self.seed, self.histories, self.jobs, self.worst = kind, seed, histories, jobs, worst
         self.work = Path(work or tempfile.mkdtemp(prefix="storage-faults-")).resolve()
         self.work.mkdir(parents=True, exist_ok=True)
-        self.results = []
+        self.one, self.results = one, []
 
     def run(self, numbers, seen=lambda result: None):
         """Runs the trials of these numbers; `seen` is told each result as it comes."""
@@ -45,7 +45,7 @@ class Campaign:
             return [trial.worst(number, lagging) for number in numbers]
         kinds = {kind for past in pasts for sid in history.SIDS for kind in damage.by_kind(past.data(sid))}
         cells = damage.cells(kinds)
-        return [trial.draw(self.seed, number, cells, lagging) for number in numbers]
+        return [trial.draw(self.seed, number, cells, lagging, 0 if self.one else trial.TWO_DAMAGED) for number in numbers]
 
     def failures(self):
         """What must not be, for a server that is to be trusted."""
@@ -55,6 +55,7 @@ class Campaign:
         return (
             f"python3 -m compat.storage_faults --kind {self.kind} --seed {self.seed} --histories {self.histories}"
             f" --work {self.work} --trial {result.number}{' --worst' if self.worst else ''}"
+            f"{' --one' if self.one else ''}"
         )
 
     def describe(self, result):
@@ -88,6 +89,7 @@ class Campaign:
         lines += ["", f"two servers damaged: {_words(two)}"]
         needless = [result for result in self.results if result.needless()]
         lines.append(f"unavailable although only one was damaged: {len(needless)}")
+        lines.append(f"the only damaged one stayed out: {sum(result.stays_out() for result in self.results)}")
         lines.append(f"panics: {sum(result.panicked for result in self.results)}")
         lines.append(f"unreadable files are: {unreadable.METHODS[unreadable.can_mount()]}")
         return "\n".join(lines)

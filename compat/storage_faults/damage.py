@@ -78,6 +78,8 @@ class Damage:
 
     text: str
     cover: object = None
+    #: Whether the damage has raised the version in the header of a log or snapshot.
+    has_newer_version: bool = False
 
 
 class Draw:
@@ -152,6 +154,10 @@ def damage(data, kind, fault, rng):
     if not paths:
         return None
     path = rng.choice(paths)
+    header = path.read_bytes()[:8]
     done = Draw(path, kind, rng).damage(fault)
+    if header.startswith((b"ZKLG", b"ZKSN")) and path.exists() and not done.cover:
+        now = path.read_bytes()[:8]
+        done.has_newer_version = now[:4] == header[:4] and now > header
     done.text = f"{path.relative_to(data)}: {done.text}"
     return done

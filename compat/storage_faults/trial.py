@@ -3,7 +3,7 @@
 Outcomes:
 
     right        all serve, alike, with every acknowledged write
-    refused      a damaged server ended by itself with a message; the others serve everything
+    refused      a damaged server ended by itself with a message; the others serve everything. See `stays_out`
     waiting      a server neither serves nor ends within the bound; the others serve everything
     unavailable  nobody serves. Right only where fewer than a quorum is undamaged: `needless` tells
     unsafe       an acknowledged write is missing on a server that serves, or members differ
@@ -56,6 +56,7 @@ class Result:
     damage: list = field(default_factory=list)
     said: list = field(default_factory=list)
     panicked: bool = False
+    has_newer_version: bool = False
     seconds: float = 0
     kept: str = ""
 
@@ -63,12 +64,18 @@ class Result:
         """Two undamaged members are a quorum: they must serve."""
         return self.outcome == UNAVAILABLE and len(self.plan.faults) == 1
 
+    def stays_out(self):
+        """The only damaged member must rejoin, unless its disk fails, it has lost its id, or it may be too old."""
+        (_, kind, fault), *more = self.plan.faults
+        is_excused = more or fault == "EIO" or kind == "myid" or self.has_newer_version
+        return self.outcome in (REFUSED, WAITING) and not is_excused
+
     def failed(self):
         """What must not be, for a server that is to be trusted."""
-        return self.outcome == UNSAFE or self.needless() or self.panicked
+        return self.outcome == UNSAFE or self.needless() or self.stays_out() or self.panicked
 
 
-def draw(seed, number, cells, lagging):
+def draw(seed, number, cells, lagging, two_damaged=TWO_DAMAGED):
     """The plan of this trial. `cells` is what may be damaged; `lagging` the late member of each history."""
     shuffled = list(cells)
     random.Random(f"{seed}:cells").shuffle(shuffled)
@@ -78,7 +85,7 @@ def draw(seed, number, cells, lagging):
     sids = rng.sample([sid for sid in history.SIDS if sid != lagging[of] or rng.random() < 0.4], 2)
     kind, fault = shuffled[number % len(shuffled)]
     faults = [(sids[0], kind, fault)]
-    if rng.random() < TWO_DAMAGED:
+    if rng.random() < two_damaged:
         faults.append((sids[1], *((kind, fault) if rng.random() < 0.5 else rng.choice(shuffled))))
     orders = list(ORDERS)
     random.Random(f"{seed}:orders:{number // len(orders)}").shuffle(orders)
@@ -139,6 +146,7 @@ class Trial:
                 self.result.damage.append(f"server {sid} has no {kind}")
                 continue
             self.result.damage.append(f"server {sid}: {done.text}")
+            self.result.has_newer_version |= done.has_newer_version
             if done.cover:
                 covers.append(done.cover)
         return covers

@@ -161,5 +161,5 @@ tests:
     - exp_labels: {job: zk, namespace: a, pod: zk-1, severity: warning}
       exp_annotations:
         summary: zk-1 has set aside a history that may hold the last copy of committed writes.
-        description: This is expected after a recovery or a restore. Look at the history, and remove it when you do not need it.
+        description: This is expected after a recovery or a restore. It also follows damaged files, which `oxkeeper status` shows. Look at the history, and remove it when you do not need it.
         runbook: docs/operations.md, "History was set aside"

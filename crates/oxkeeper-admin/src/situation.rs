@@ -46,6 +46,7 @@ impl Situation {
             .or_else(|| unseen_leader(servers))
             .or_else(|| refused_leader(servers))
             .or_else(|| on_loopback(servers))
+            .or_else(|| damaged_majority(config?, servers))
             .or_else(|| empty_members(config, servers))
     }
 }
@@ -246,7 +247,7 @@ fn refused_leader(servers: &[Server]) -> Option<Situation> {
 /// Returns the server that reports the newest data.
 fn survivor<'a>(servers: impl Iterator<Item = &'a Server>) -> Option<&'a Server> {
     servers
-        .filter(|server| server.report.is_some() && !server.is_empty())
+        .filter(|server| server.report.is_some() && !server.is_empty() && !is_damaged(server))
         .max_by_key(|server| (server.epoch(), server.report.as_ref().map(|report| report.zxid)))
 }
 
@@ -264,6 +265,23 @@ fn on_loopback(servers: &[Server]) -> Option<Situation> {
              the other members cannot connect"
         ),
         advice: FIX_LOOPBACK.to_owned(),
+    })
+}
+
+fn is_damaged(server: &Server) -> bool {
+    server.reported().damaged_file.is_some()
+}
+
+fn damaged_majority(config: &EnsembleConfig, servers: &[Server]) -> Option<Situation> {
+    let ids = Vec::from_iter(servers.iter().filter(|it| is_damaged(it)).filter_map(|it| it.id));
+    let fact = format!("the files of {} are damaged", server_list(&ids));
+    (!ids.is_empty() && !config.is_quorum(|id| !ids.contains(&id))).then(|| Situation {
+        kind: Kind::DamagedMajority,
+        summary: format!("No leader can be elected: {fact}, and the others are no quorum."),
+        evidence: format!("{fact}, so too few members can vote"),
+        advice: "The files are untouched, and may hold the only copy of acknowledged writes. See \
+                 \"A member has damaged files\" in the manual"
+            .to_owned(),
     })
 }
 

@@ -57,6 +57,10 @@ pub struct Report {
     pub overruled: bool,
     /// Whether acknowledged transactions are missing from the end of the log.
     pub lost_tail: bool,
+    /// Set while the member's files are damaged: the name of the file that has stopped its load.
+    /// `lost_tail` is then true too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub damaged_file: Option<String>,
     /// `None` if every digest matched since the tree was last loaded or replaced.
     pub digest_mismatches: Option<DigestMismatches>,
     /// Histories that were replaced and kept.

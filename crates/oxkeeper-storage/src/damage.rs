@@ -21,11 +21,13 @@ use crate::{MAX_RECORD_BYTES, identity, log_file, names, pairing, set_aside, sna
 
 /// The length of the magic number and the version at the start of a log or snapshot.
 const MAGIC_AND_VERSION: usize = 8;
+/// The value of [`Damage::file`] if no snapshot is valid.
+const ALL_SNAPSHOTS: &str = "snapshot.*";
 
 /// The reason why a directory cannot be loaded, and what is still known about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// The path of the damaged file, or of the directory that lacks a file.
+    /// The name of the file at which the load has stopped, or `snapshot.*` if no snapshot is valid.
     pub file: String,
     /// The problem and its position, for the log. It may name a znode.
     pub description: String,
@@ -52,7 +54,7 @@ impl Damage {
         let current = current_epoch(disk)?.unwrap_or(0).max(watermark);
         let accepted = EpochFiles::new(disk.clone()).accepted()?;
         Ok(Some(Damage {
-            file: file.clone(),
+            file: file.rsplit('/').next().unwrap_or_default().to_owned(),
             description,
             epochs: Epochs { accepted: accepted.unwrap_or(0).max(current), current },
             // If an epoch file contradicts another file, either of the two may be wrong.
@@ -61,8 +63,8 @@ impl Damage {
     }
 }
 
-/// Returns the path and a description without advice, if `error` is a kind of damage.
-fn describe(error: &StorageError) -> Option<(&String, String)> {
+/// Returns the file and a description without advice, if `error` is a kind of damage.
+fn describe(error: &StorageError) -> Option<(&str, String)> {
     use LogProblem::{Checksum, Length, Magic, ShortHeader};
     Some(match error {
         // With any other problem, the record matches its checksum.
@@ -77,12 +79,13 @@ fn describe(error: &StorageError) -> Option<(&String, String)> {
         StorageError::Unbridged { snapshot, why, reached, .. } => {
             (snapshot, format!("{why}. The logs can replace that snapshot only up to {reached}"))
         }
-        StorageError::AllSnapshotsBad { directory, problems } => {
-            (directory, format!("no snapshot is valid. The newest one: {}", problems.first()?))
+        StorageError::AllSnapshotsBad { problems, .. } => {
+            (ALL_SNAPSHOTS, format!("no snapshot is valid. The newest one: {}", problems.first()?))
         }
-        StorageError::NoSnapshot { directory, log } => {
-            (directory, format!("{directory} has no valid snapshot, but {log} has transactions"))
-        }
+        StorageError::NoSnapshot { directory, log } => (
+            ALL_SNAPSHOTS,
+            format!("{directory} has no valid snapshot, but {log} has transactions"),
+        ),
         StorageError::Epoch { file, problem } => (file, format!("{file}: {problem}")),
         _ => return None,
     })

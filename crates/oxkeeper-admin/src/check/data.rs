@@ -69,8 +69,8 @@ fn read(config: &ServerConfig) -> Result<usize, Finding> {
     // The last log that begins at or before the snapshot may continue after it.
     let first = logs.iter().rposition(|path| Kind::Log.zxid(path) <= snapshot).unwrap_or(0);
     let remedy = format!(
-        "run `oxkeeper log verify {}` for details. A member can copy the data from the others: \
-         see \"Replacing a member's data\" in the manual. For a standalone server, see `oxkeeper \
+        "run `oxkeeper log verify {}` for details. A member copies the data from the others at \
+         its next start: see \"A member has damaged files\" in the manual. For a standalone server, see `oxkeeper \
          log repair --help`",
         quote(&log_dir.to_string_lossy())
     );
@@ -99,7 +99,7 @@ fn read(config: &ServerConfig) -> Result<usize, Finding> {
         return Err(Finding::problem(
             OF,
             format!(
-                "{} has transaction logs, but {} has no snapshot, so the server refuses to start",
+                "{} has transaction logs, but {} has no snapshot, so the server cannot load them",
                 log_dir.display(),
                 snapshot_dir.display()
             ),

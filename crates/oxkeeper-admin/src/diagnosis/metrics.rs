@@ -8,8 +8,13 @@ use crate::ensemble::Server;
 use crate::problem::thresholds::{CERTIFICATE_DAYS, DESCRIPTORS_PERCENT};
 use crate::problem::{Kind, Problem};
 
-/// Reports a member whose log ends before the transactions that it has acknowledged.
+/// Reports a member that cannot load the transactions that it has acknowledged.
 pub(super) fn lost_tail(server: &Server) -> Option<Problem> {
+    if let Some(file) = &server.reported().damaged_file {
+        let text = format!("its data files are damaged, and its load has stopped at {file}");
+        let advice = "It sets them aside and rejoins once the others have a leader. Check its disk";
+        return Some(Problem::of(server, Kind::DamagedFiles, text).advise(advice));
+    }
     let is_counted = server.metrics.count("lost_tail").is_some_and(|count| count > 0);
     (is_counted || server.report.as_ref().is_some_and(|report| report.lost_tail)).then(|| {
         let advice = match server.evidence().is_some_and(|it| it.log_directory_missing) {

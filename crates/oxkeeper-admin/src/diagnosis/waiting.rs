@@ -24,6 +24,10 @@ pub(super) fn problem(server: &Server, servers: &[Server]) -> Problem {
             kind = Kind::AwaitsDisk;
             format!("it has been waiting for its disk for {}", duration(ms))
         }
+        (WaitsFor::Room, _) => {
+            let text = "has no room for the leader's snapshot next to its damaged files";
+            return Problem::of(server, Kind::DamagedFiles, text).advise("Enlarge its volume");
+        }
         (_, Some(it)) => {
             format!("it is synchronizing with the leader. {}", transfer::progress(it, leader))
         }

@@ -84,11 +84,13 @@ kinds! {
     CutOffLeader        "cut-off-leader"        BLOCKS Situation "The leader is cut off" CHECK "Two leaders, or a leader that is cut off";
     RefusedLeader       "refused-leader"        BLOCKS Situation "A member refuses the leader" EVENTS "Members belong to different ensembles";
     LostMajority        "lost-majority"         BLOCKS Situation "A majority has lost its data" CHECK "A majority has lost its data";
+    DamagedMajority     "damaged-majority"      BLOCKS Situation "Too many members have damaged files" CHECK "A member has damaged files";
     EmptyMembers        "empty-members"         BLOCKS Symptom   "Members are empty" CHECK "A majority has lost its data";
     AwaitsRestore       "awaits-restore"        BLOCKS Situation "An empty server waits for its backup" CHECK "All disks are lost";
     RecoveryPending     "recovery-pending"      BLOCKS Situation "A recovery is pending" EVENTS "A majority has lost its data";
     RecoveryDropped     "recovery-dropped"      ALLOWS Cause     "A recovery was dropped" EVENTS "A recovery was dropped";
     LostTail            "lost-tail"             BLOCKS Cause     "The end of a log is missing" CHECK "A member does not come back";
+    DamagedFiles        "damaged-files"         BLOCKS Cause     "A member has damaged files" CHECK "A member has damaged files";
     DataFilesMissing    "data-files-missing"    BLOCKS Cause     "Data files are missing" CHECK "Data files are missing";
     DigestMismatch      "digest-mismatch"       BLOCKS Cause     "The data differs" EVENTS "Digests do not match";
     UnrecoverableError  "unrecoverable-error"   BLOCKS Cause     "A fatal error has occurred" EVENTS "A member does not come back";

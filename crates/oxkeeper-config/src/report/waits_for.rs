@@ -18,6 +18,8 @@ pub enum WaitsFor {
         /// For how long the log thread has been busy with it, in ms.
         ms: u64,
     },
+    /// Its disk cannot hold a leader's snapshot next to its damaged files.
+    Room,
     /// It is empty, and its backup has data or could not be read.
     Backup(BackupWait),
     /// It is empty, and has evidence that the ensemble is not new.

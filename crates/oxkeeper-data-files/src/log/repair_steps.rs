@@ -13,9 +13,8 @@ use crate::text::shell_word;
 /// could be saved. `highest` is the highest zxid found in the damaged log.
 pub fn steps(path: &Path, repaired: Option<&Path>, highest: Option<Zxid>) -> String {
     let mut text =
-        "\nA member of an ensemble needs no repair while the other members are serving. Stop it, \
-         move its version-2 directories away and start it again. It copies all data from the \
-         leader. Keep the old directories until you have checked that data.\
+        "\nA member of an ensemble needs no repair while the other members are serving. At its \
+         next start, it sets its files aside and copies all data from the leader.\
          \n\nA standalone server, or the only member that has data, \
          can continue from the last usable record. It loses all later writes, including those in \
          later logs, unless a snapshot contains them. To do that, stop the server and run:\n"

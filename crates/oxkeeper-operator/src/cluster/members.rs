@@ -204,6 +204,8 @@ fn role(mode: Option<Mode>) -> Role {
 fn damage(report: &Report) -> Option<String> {
     let problem = if report.digest_mismatches.is_some() {
         "Its data differs from a leader's."
+    } else if report.damaged_file.is_some() {
+        "Its files are damaged, and it waits for a leader to replace them."
     } else if report.lost_tail {
         "Acknowledged transactions are missing from the end of its log."
     } else if report.set_aside.iter().any(|history| history.needs_attention) {

@@ -103,6 +103,8 @@ pub struct Inspector {
     pub(super) windows: Windows,
     restarts: Restarts,
     backup_check: Option<Arc<BackupCheck>>,
+    /// The file that has stopped the load at the start, if any.
+    damaged_file: Option<String>,
     pub(super) memory: Arc<MemoryMeter>,
     /// The loopback address that keeps the other members from connecting to this one.
     pub(super) loopback_address: Mutex<Option<std::net::IpAddr>>,
@@ -129,6 +131,8 @@ struct Role {
     /// The last acknowledged transaction, if it is missing from the log. The member then has no
     /// vote until a leader has synchronized it.
     lost_tail: Option<Zxid>,
+    /// See [`Zab::is_damaged`].
+    is_damaged: bool,
     identity: Identity,
     /// This member leads or follows a quorum.
     in_quorum: bool,
@@ -198,6 +202,7 @@ impl Inspector {
             windows: Windows::default(),
             restarts: Restarts::default(),
             backup_check: None,
+            damaged_file: None,
         }
     }
 
@@ -209,6 +214,11 @@ impl Inspector {
     /// Also shows why a server without data waits for its backup.
     pub fn with_backup_check(self, backup_check: Option<Arc<BackupCheck>>) -> Inspector {
         Inspector { backup_check, ..self }
+    }
+
+    /// Adds the name of the file that has stopped the load at the start.
+    pub fn with_damaged_file(self, damaged_file: Option<String>) -> Inspector {
+        Inspector { damaged_file, ..self }
     }
 
     /// Also shows these unplanned restarts.
@@ -498,6 +508,7 @@ fn look(replica: &Replica, io: &IoHandles) -> Role {
         elections: zab.map_or(0, |zab| zab.elections()),
         refused_newer_histories: zab.map_or(0, |zab| zab.refused_newer_histories()),
         lost_tail: zab.and_then(|zab| zab.lost_tail()),
+        is_damaged: zab.is_some_and(Zab::is_damaged),
         identity: zab.map(Identity::of).unwrap_or_default(),
         expiry_start_ms: replica.expiry_start_ms(),
         in_quorum: zab.is_some_and(Zab::serving),

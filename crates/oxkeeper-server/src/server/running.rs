@@ -226,9 +226,10 @@ impl Prepared {
         let load = store.load;
         let audit = resources.audit.clone().map(|audit| audit as Arc<dyn Audit>);
         let mut node_settings = settings::node_settings(&config, memory.buffers, store, audit);
+        let damaged_file = loaded.damage.as_ref().map(|damage| damage.file.clone());
         let has_data = Zxid::ZERO < loaded.history.last_zxid
             || has_client_znodes(&loaded.state)
-            || loaded.damage.is_some();
+            || damaged_file.is_some();
         let backup_check = BackupCheck::of(&config).filter(|_| !has_data);
         let founding = Founding::of_pod(&config, backup_check.clone());
         match &mut node_settings.zab {
@@ -275,6 +276,7 @@ impl Prepared {
             )
             .with_backup(backup.as_ref().map(Service::monitor))
             .with_backup_check(backup_check)
+            .with_damaged_file(damaged_file)
             .with_memory(meter.clone())
             .with_restarts(runs.get().map(Runs::restarts).unwrap_or_default())
             .with_sources(node.replica(), election.as_ref().map(ElectionLinks::checks)),

@@ -22,14 +22,14 @@ const LEADERS_ZXID: Zxid = Zxid(0x4_0000_0007);
 type Files = BTreeMap<(Dir, String), Vec<u8>>;
 type Harm = fn(&MemDisk);
 
-/// Each kind of damage, with the end of the path that it reports, and whether acceptedEpoch is
+/// Each kind of damage, with the file that it reports, and whether acceptedEpoch is
 /// still known.
 const HARMS: [(Harm, &str, bool); 9] = [
     (|disk| disk.flip(Dir::Logs, LOG, 70, 1), LOG, true),
     (|disk| disk.flip(Dir::Logs, LOG, 0, 1), LOG, true),
     (|disk| _ = disk.vanish(Dir::Logs, LOG), "log.300000004", true),
-    (|disk| disk.flip(Dir::Snapshots, SNAPSHOT, 40, 1), "version-2/", true),
-    (|disk| _ = disk.vanish(Dir::Snapshots, SNAPSHOT), "version-2/", true),
+    (|disk| disk.flip(Dir::Snapshots, SNAPSHOT, 40, 1), "snapshot.*", true),
+    (|disk| _ = disk.vanish(Dir::Snapshots, SNAPSHOT), "snapshot.*", true),
     (|disk| disk.put(Dir::Snapshots, "acceptedEpoch", b"\0"), "acceptedEpoch", false),
     (|disk| disk.put(Dir::Snapshots, "currentEpoch", b""), "currentEpoch", false),
     (|disk| disk.put(Dir::Snapshots, "currentEpoch", b"9"), "acceptedEpoch", false),
@@ -99,7 +99,7 @@ fn damage_is_reported_as_the_loss_of_the_whole_history_and_changes_no_file() {
         let before = files(&disk);
         let loaded = start(&disk).unwrap();
         let damage = loaded.damage.unwrap_or_else(|| panic!("harm {nth} is not reported"));
-        assert!(damage.file.ends_with(file), "harm {nth}: {damage:?}");
+        assert_eq!(damage.file, file, "harm {nth}");
         assert_eq!(damage.has_accepted_epoch, has_accepted_epoch, "harm {nth}");
         let accepted = if nth == 5 { 3 } else { 4 };
         assert_eq!(damage.epochs, Epochs { accepted, current: 3 }, "harm {nth}");

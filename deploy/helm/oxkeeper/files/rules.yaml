@@ -83,7 +83,7 @@ groups:
       description: Do not drain a node or start an update until the missing follower is back.
       runbook: docs/operations.md, "A member does not come back"
   - alert: ZooKeeperMemberWithoutVote
-    # Transactions that it had acknowledged are gone from the end of its log.
+    # Transactions that it had acknowledged are gone from the end of its log, or its files are damaged.
     expr: lost_tail{job="zk"} == 1
     for: 1m
     labels:
@@ -118,7 +118,7 @@ groups:
       severity: warning
     annotations:
       summary: "{{ or $labels.pod $labels.instance }} has set aside a history that may hold the last copy of committed writes."
-      description: This is expected after a recovery or a restore. Look at the history, and remove it when you do not need it.
+      description: This is expected after a recovery or a restore. It also follows damaged files, which `oxkeeper status` shows. Look at the history, and remove it when you do not need it.
       runbook: docs/operations.md, "History was set aside"
   - alert: ZooKeeperCertificateEnds
     expr: tls_certificate_seconds_left{job="zk"} < 14 * 86400

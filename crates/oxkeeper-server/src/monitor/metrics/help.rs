@@ -165,7 +165,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("inflight_snap_count", Basic, "synchronizations", "Number of SNAP synchronizations in progress at the time of the scrape."),
     ] },
     Section { title: "Lost data and recovery", note: "A standalone server exports only `refused_newer_histories`. See [Disaster recovery](operations.md#disaster-recovery).", entries: &[
-        entry("lost_tail", Gauge, "0 or 1", "Whether acknowledged transactions are missing from the end of this member's log, so that it cannot vote (1 or 0).").own(),
+        entry("lost_tail", Gauge, "0 or 1", "Whether acknowledged transactions are missing from the end of this member's log, or its files are damaged, so that it cannot vote (1 or 0).").own(),
         entry("foreign_members", Gauge, "servers", "Number of servers that this member has recently refused because they belong to another ensemble.").own(),
         entry("recovering", Gauge, "0 or 1", "Whether a recovery requested by 'oxkeeper recover' on this member is still unfinished (1 or 0).").own(),
         entry("refused_newer_histories", Counter, "refusals", "Number of times that this member refused a learner or a leader because the learner's history is newer than the leader's.").own(),

@@ -131,6 +131,7 @@ impl View<'_> {
         }
         details.backup_problems = (inspector.backup.as_ref())
             .map(|backup| backup.problems().keys().map(|kind| kind.name().to_owned()).collect());
+        details.damaged_file = inspector.damaged_file.clone().filter(|_| role.is_damaged);
         details.transfer.clone_from(&role.transfer);
         details.recovery_dropped = role.identity.recovery_dropped;
         let check = inspector.backup_check.as_ref().filter(|_| !role.in_quorum);

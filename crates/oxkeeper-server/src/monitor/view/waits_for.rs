@@ -20,6 +20,7 @@ pub(super) fn of_member(zab: &Zab) -> Option<WaitsFor> {
     let is_empty = zab.epoch() == 0 && zab.applied() <= Zxid::ZERO;
     let servers = zab.voters_that_may_have_data();
     Some(match zab.leader() {
+        _ if zab.lacks_room() => WaitsFor::Room,
         Some(_) if zab.state() == ServerState::Leading => {
             WaitsFor::Followers { missing: zab.missing_voters() }
         }
