@@ -58,8 +58,9 @@ pub struct SecurityConfig {
 pub struct Outgoing {
     /// The settings for connecting to the quorum and election ports, if `sslQuorum` is on.
     pub peers: Option<TlsSettings>,
-    /// The settings with which local tools connect to a client port that has TLS.
-    pub clients: Option<TlsSettings>,
+    /// The settings with which local tools connect to a client port that has TLS, or the reason
+    /// why they are unusable. That is no error for a server, which never opens their key store.
+    pub clients: Option<Result<TlsSettings, String>>,
 }
 
 impl Outgoing {
@@ -68,7 +69,7 @@ impl Outgoing {
     ///
     /// # Errors
     ///
-    /// Fails if the type of a store is unknown.
+    /// Fails if the type of a store for the quorum and election ports is unknown.
     pub fn of(config: &ServerConfig) -> Result<Outgoing, LoadError> {
         let property = |key: &str| config.properties.get(key).cloned();
         Outgoing::read(&config.security, |key| {
@@ -80,12 +81,13 @@ impl Outgoing {
         security: &SecurityConfig,
         lookup: impl Fn(&str) -> Option<String>,
     ) -> Result<Outgoing, LoadError> {
-        let connecting = |port: &Option<TlsSettings>| {
-            port.clone().map(|tls| tls.for_connecting(&lookup)).transpose().map_err(refused)
+        let connecting = |tls: &TlsSettings| {
+            tls.clone().for_connecting(&lookup).map_err(|error| error.to_string())
         };
+        let peers = security.peers.as_ref().filter(|_| security.calls_tls);
         Ok(Outgoing {
-            peers: connecting(&security.peers)?.filter(|_| security.calls_tls),
-            clients: connecting(&security.clients)?,
+            peers: peers.map(connecting).transpose().map_err(refused)?,
+            clients: security.clients.as_ref().map(connecting),
         })
     }
 }

@@ -697,3 +697,20 @@ fn a_flag_without_its_prefix_does_not_weaken_the_server() {
     assert!(warnings.iter().any(|warning| warning.text.contains("-Dzookeeper.skipACL")));
     assert!(lab.load(&["-Dzookeeper.skipACL=yes"]).unwrap().0.security.auth.skip_acl);
 }
+
+#[test]
+fn a_key_store_that_the_server_does_not_open_is_no_error() {
+    let stores = |prefix: &str| {
+        format!(
+            "{prefix}.keyStore.location=/k.pem\n{prefix}.client.keyStore.location=/c.keystore\n"
+        )
+    };
+    let (config, _) = load(&format!("dataDir=@\nsecureClientPort=2281\n{}", stores("ssl")));
+    let error = Outgoing::of(&config).unwrap().clients.unwrap().unwrap_err();
+    assert!(error.contains("ssl.client.keyStore"), "{error}");
+
+    let peers =
+        |mode: &str| Lab::new(&format!("dataDir=@\n{mode}=true\n{}", stores("ssl.quorum")), None);
+    assert!(peers("portUnification").load(&[]).is_ok());
+    assert!(peers("sslQuorum").load(&[]).is_err());
+}

@@ -21,8 +21,8 @@ fn flags(key: &Key, name: &str) -> Vec<String> {
 /// Returns the passwords of the stores, which a fingerprint hides.
 fn passwords(config: &ServerConfig) -> Vec<String> {
     let outgoing = crate::Outgoing::of(config).unwrap_or_default();
-    let tls =
-        [&config.security.clients, &config.security.peers, &outgoing.clients, &outgoing.peers];
+    let tools = outgoing.clients.and_then(Result::ok);
+    let tls = [&config.security.clients, &config.security.peers, &tools, &outgoing.peers];
     let tls = tls.into_iter().flatten();
     let stores = tls.flat_map(|tls| tls.key_store.iter().chain(&tls.trust_store));
     let passwords = stores.filter_map(|store| match &store.password {
