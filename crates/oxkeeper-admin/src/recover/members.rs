@@ -204,7 +204,8 @@ impl Asker {
 
 /// Access with the server's own keys, for members that take clients over TLS only.
 pub fn own_keys(outgoing: &Outgoing) -> Result<Access, Error> {
-    let Some(mut tls) = outgoing.clients.clone() else { return Ok(Access::default()) };
+    let Some(tls) = outgoing.clients.clone() else { return Ok(Access::default()) };
+    let mut tls = tls.map_err(Error::invalid)?;
     // The member's own certificate is not for the loopback address at which it is asked.
     tls.check_server_name = false;
     tls.check_revocation = false;
