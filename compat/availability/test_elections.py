@@ -6,7 +6,7 @@ from compat.support import links
 from compat.support.checks import HOLD_TIME, PATIENT
 from compat.support.harness import Ensemble, until
 from compat.support.rawclient import ops
-from compat.support.servers import LIMIT_S, connect, epoch, leader_of, link_for_election
+from compat.support.servers import LIMIT_S, connect, epoch, leader_of
 from compat.support.writers import Writers
 
 
@@ -66,7 +66,6 @@ def test_clients_of_surviving_members_keep_their_connections_and_watches(tmp_pat
 def test_requests_that_arrive_during_an_election_are_answered_in_order_after_it(tmp_path):
     group = Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT).start(LIMIT_S)
     leader, (home, other) = leader_of(group), group.followers()
-    link_for_election(home, other)
     with connect(home) as client:
         client.call(*ops.create("/x", b"old")).ok()
         # No election can end while the only other voter is stopped.

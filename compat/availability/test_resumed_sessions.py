@@ -14,7 +14,6 @@ from compat.support.servers import (
     LIMIT_S,
     connect,
     leader_of,
-    link_for_election,
     production,
     slow_disk,
     start_led_by_last,
@@ -138,7 +137,6 @@ def test_the_refusal_of_a_late_create_does_not_close_the_new_connection(write, t
 def test_a_handshake_that_is_given_up_during_an_election_does_not_move_the_session(requests, tmp_path):
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT)
     leader, (home, other) = leader_of(group.start(LIMIT_S)), group.followers()
-    link_for_election(other, home)
     with connect(home) as client:
         client.call(*ops.create("/lock")).ok()
         home.pause()

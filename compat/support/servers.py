@@ -1,6 +1,5 @@
 """Servers with the settings of a production system, and the clients and loads that go with them."""
 
-import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -58,21 +57,6 @@ def leader_of(servers: Sequence[harness.Server] | harness.Ensemble) -> harness.S
     return harness.until(
         lambda: next((server for server in servers if server.mode() == "leader"), None), LIMIT_S, "one server leads"
     )
-
-
-def link_for_election(server: harness.Server, follower: harness.Server) -> None:
-    """Restarts `follower` until `server` has an election connection to it.
-
-    Two servers that dial each other at once can close both connections. They dial again in the
-    next election, but one that a test has paused cannot call back.
-    """
-    for _ in range(5):
-        states = re.findall(rf"election connection to server {follower.sid} is (up|down)", server.log_text())
-        if states[-1:] == ["up"]:
-            return
-        follower.kill()
-        follower.start().wait_serving(LIMIT_S)
-    raise AssertionError(f"server {server.sid} has no election connection to server {follower.sid}")
 
 
 def epoch(server: harness.Server) -> int:

@@ -332,6 +332,8 @@ struct Peer {
     /// The source address of the peer's last knock. It is kept only until the knock is answered,
     /// because another host may have that address later.
     knocked_from: Option<IpAddr>,
+    /// The number that [`Actor::greet`] gave the last inbound connection that was installed.
+    accepted: u64,
     link: Option<Link>,
     attempt: Option<Attempt>,
 }
@@ -458,7 +460,7 @@ impl Actor {
             Command::Introduced { handshake, greeting } => {
                 self.pending.leave(handshake);
                 if let Some(greeting) = greeting {
-                    self.introduced(greeting);
+                    self.introduced(handshake, greeting);
                 }
             }
             Command::Attempted { peer, result } => self.attempted(peer, result),
@@ -651,7 +653,8 @@ impl Actor {
         self.pending.enter(id, task);
     }
 
-    fn introduced(&mut self, greeting: handshake::Greeting) {
+    /// Handles the inbound connection `number`, which has said who it is.
+    fn introduced(&mut self, number: u64, greeting: handshake::Greeting) {
         let handshake::Greeting { stream, from, mut peer, announced } = greeting;
         if peer == NO_ID {
             peer = self.next_nameless;
@@ -673,8 +676,14 @@ impl Actor {
             );
             return;
         }
+        if peer > self.config.me && self.link(peer).is_some() && number < self.peer(peer).accepted {
+            // Handshakes can end in any order. The peer keeps the connection that it has opened
+            // last, so installing this one would leave the two servers without any.
+            return debug!("Closed an election connection that server {peer} has already replaced");
+        }
         self.peer(peer).announced = announced;
         if peer > self.config.me {
+            self.peer(peer).accepted = number;
             return self.install(peer, stream);
         }
         // A peer with a smaller id is asking for a connection, so any existing one is stale.

@@ -390,3 +390,18 @@ async fn a_replayed_vote_gives_way_to_the_one_that_follows_it() {
     peer.write_all(&[1, 2, 3].map(|round| frames::plain(&vote(round))).concat()).await.unwrap();
     assert_eq!([notified(&mut inbox).await, notified(&mut inbox).await], [(1, 2), (1, 3)]);
 }
+
+#[tokio::test]
+async fn a_connection_whose_handshake_ends_late_does_not_replace_a_newer_one() {
+    let mut config = config(1, ensemble(21480, 2));
+    config.handshake_timeout = Duration::from_secs(60);
+    let (links, mut inbox) = start(config).await;
+    let mut older = TcpStream::connect("127.0.0.1:21481").await.unwrap();
+    let mut newer = TcpStream::connect("127.0.0.1:21481").await.unwrap();
+    newer.write_all(&introduction(2, "127.0.0.1:21482")).await.unwrap();
+    assert_eq!(link_event(&mut inbox).await, (2, true));
+    older.write_all(&introduction(2, "127.0.0.1:21482")).await.unwrap();
+    assert!(ends(&mut older).await);
+    links.send(2, vote(4));
+    assert_eq!(read_vote(&mut newer).await.election_epoch, 4);
+}
