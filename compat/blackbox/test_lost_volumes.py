@@ -125,6 +125,18 @@ def test_members_save_their_deleted_files_on_request(site):
     site.wait_for_data(["/precious", "/later"])
 
 
+def test_a_directory_that_was_saved_anew_keeps_a_second_server_out(tmp_path):
+    first, second = (harness.standalone("oxkeeper", tmp_path / name) for name in ("first", "second"))
+    second.data.rmdir()
+    second.data.symlink_to(first.data)
+    write(first.start().wait_serving(), "/precious")
+    (first.data / "version-2").rename(first.data / "old")
+    (first.data / "version-2").mkdir()
+    assert save(first).returncode == 0
+    assert second.start().wait_exit(20) == 3
+    assert "in use by another" in second.log_text()
+
+
 @pytest.mark.parametrize("name", ["data", "logs"])
 def test_a_missing_directory_is_reported_and_saved_once_it_is_back(site, name):
     member = site.followers()[0]

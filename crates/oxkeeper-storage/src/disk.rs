@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::error::StorageError;
 use crate::real_disk::RemovedFile;
 
 /// Which of the two directories a file is in. They may be the same directory.
@@ -142,6 +143,11 @@ pub trait Disk: Clone + Send {
     }
     /// Fails unless `dir` exists, and this user may list it and create files in it.
     fn check_access(&self, _dir: Dir) -> Result<(), DiskError> {
+        Ok(())
+    }
+    /// Locks a directory again if it, or its lock file, was deleted or replaced. Fails with
+    /// [`StorageError::Directory`] if another process has locked it meanwhile.
+    fn renew_locks(&self) -> Result<(), StorageError> {
         Ok(())
     }
     /// Measures the file system of `dir`. Returns `None` if it reports no size.

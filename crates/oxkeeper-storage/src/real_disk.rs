@@ -38,7 +38,7 @@ struct Directories {
     one_directory: bool,
     /// False if one of the directories is known to be on a volume without directory sync.
     syncs_directories: bool,
-    _locks: Vec<DirectoryLock>,
+    locks: Mutex<Vec<DirectoryLock>>,
     /// The threads that close large files which were removed or replaced.
     unlinking: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -87,7 +87,7 @@ impl RealDisk {
             log_parent: logs.to_owned(),
             one_directory: snapshots == logs,
             syncs_directories,
-            _locks: Vec::new(),
+            locks: Mutex::default(),
             unlinking: Mutex::default(),
         }))
     }
@@ -114,7 +114,7 @@ impl RealDisk {
             log_parent: log_dir.to_owned(),
             one_directory,
             syncs_directories,
-            _locks: locks,
+            locks: Mutex::new(locks),
             unlinking: Mutex::default(),
         })))
     }
@@ -375,6 +375,11 @@ impl Disk for RealDisk {
             .map_err(|error| DiskError::new("use", directory.display().to_string(), error.into()))
     }
 
+    fn renew_locks(&self) -> Result<(), StorageError> {
+        let mut locks = self.0.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        locks.iter_mut().try_for_each(DirectoryLock::renew)
+    }
+
     fn space(&self, dir: Dir) -> Option<Space> {
         volume::space(self.directory(dir))
     }
@@ -534,6 +539,29 @@ mod tests {
         assert!(error.to_string().contains("in use by another"), "{error}");
         drop(first);
         RealDisk::open(dir.path(), dir.path(), true).unwrap();
+    }
+
+    #[test]
+    fn the_lock_follows_a_directory_or_a_lock_file_that_is_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let (open, inner) =
+            (|| RealDisk::open(dir.path(), dir.path(), true), dir.path().join(VERSION));
+        let first = open().unwrap();
+        first.renew_locks().unwrap();
+        assert!(open().is_err());
+
+        fs::remove_file(inner.join(".oxkeeper.lock")).unwrap();
+        first.renew_locks().unwrap();
+        assert!(open().is_err());
+
+        fs::rename(&inner, dir.path().join("old")).unwrap();
+        first.renew_locks().unwrap();
+        let second = open().unwrap();
+        let error = first.renew_locks().unwrap_err();
+        assert!(error.to_string().contains("in use by another"), "{error}");
+        drop(second);
+        first.renew_locks().unwrap();
+        assert!(open().is_err());
     }
 
     #[test]

@@ -193,15 +193,17 @@ impl<D: Disk> TxnLog<D> {
         Ok(())
     }
 
-    /// Makes the watermark in the directory this server's own, if it was deleted or replaced.
+    /// Makes the lock and the watermark this server's own, if they were deleted or replaced.
     ///
     /// Fails with [`StorageError::Directory`] if the directory now holds a later history, as a
-    /// volume does that was mounted late. This server's files could overwrite parts of it.
+    /// volume does that was mounted late. This server's files could overwrite parts of it. It also
+    /// fails if another process has locked the directory.
     pub(super) fn claim(&mut self) -> Result<(), StorageError> {
         let link = self.watermark_link();
         if link != Link::Same || self.files.state == FileState::Replaced {
             self.refuse_later_history()?;
         }
+        self.disk.renew_locks()?;
         if link == Link::Same || self.disk.check_access(Dir::Logs).is_err() {
             return Ok(());
         }
@@ -302,8 +304,8 @@ impl<D: Disk> TxnLog<D> {
     }
 }
 
-/// Separates the errors that leave the history as it was: a later history, and a full disk. They
-/// must not end a server whose memory may hold the only copy of its data.
+/// Separates the errors that leave the history as it was: a later history, another process's lock,
+/// and a full disk. They must not end a server whose memory may hold the only copy of its data.
 fn refusal_of(result: Result<(), StorageError>) -> Result<Option<StorageError>, StorageError> {
     match &result {
         Err(StorageError::Directory { .. }) => Ok(result.err()),

@@ -6,8 +6,9 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::FlockOperation::{NonBlockingLockExclusive, NonBlockingLockShared, Unlock};
 use rustix::fs::{Access, access, flock};
@@ -21,31 +22,49 @@ use crate::error::StorageError;
 const LOCK_FILE: &str = ".oxkeeper.lock";
 
 /// The exclusive use of one directory, until the value is dropped.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct DirectoryLock {
+    directory: PathBuf,
+    /// The locked files. They stay open, so that no other file gets their inode numbers.
     files: Vec<File>,
     socket: Option<UnixDatagram>,
+    /// The result of [`file_ids`] when the lock was taken.
+    ids: Option<[(u64, u64); 2]>,
 }
 
 impl DirectoryLock {
     /// Locks `directory`. Fails if it is in use or not writable.
     pub(super) fn take(directory: &Path) -> Result<DirectoryLock, StorageError> {
-        let mut lock = DirectoryLock::default();
-        lock.acquire(directory).map_err(|error| match error.kind() {
-            ErrorKind::WouldBlock | ErrorKind::AddrInUse => unusable(
-                directory,
-                "the directory is in use by another Oxkeeper process. Stop that process, or give \
-                 this server its own dataDir and dataLogDir",
-            ),
-            _ => unusable(
-                directory,
-                format!(
-                    "the directory is not writable: {error}. Check its owner, its permissions and \
-                     the free space"
-                ),
-            ),
-        })?;
+        let mut lock = DirectoryLock::unlocked(directory);
+        lock.acquire(directory).map_err(|error| refusal(directory, &error))?;
         Ok(lock)
+    }
+
+    /// Takes the lock again if the directory or its lock file is no longer the one that was locked.
+    ///
+    /// Fails only if another process has the lock. A directory that is missing or not writable is
+    /// left for the next call, because no other server can start on it either.
+    pub(super) fn renew(&mut self) -> Result<(), StorageError> {
+        let is_held = self.ids.is_some() && self.ids == file_ids(&self.directory);
+        if is_held || !self.directory.is_dir() {
+            return Ok(());
+        }
+        let directory = self.directory.clone();
+        // Release the old locks first, or they could pass for those of another process.
+        *self = DirectoryLock::unlocked(&directory);
+        match self.acquire(&directory) {
+            Err(error) if is_in_use(&error) => Err(refusal(&directory, &error)),
+            _ => Ok(()),
+        }
+    }
+
+    fn unlocked(directory: &Path) -> DirectoryLock {
+        DirectoryLock {
+            directory: directory.to_owned(),
+            files: Vec::new(),
+            socket: None,
+            ids: None,
+        }
     }
 
     fn acquire(&mut self, directory: &Path) -> io::Result<()> {
@@ -83,6 +102,7 @@ impl DirectoryLock {
                 Limitation::NoLocks.log(directory);
             }
         }
+        self.ids = file_ids(directory);
         Ok(())
     }
 
@@ -103,6 +123,27 @@ impl Drop for DirectoryLock {
     }
 }
 
+/// Returns the device and inode numbers of `directory` and its lock file, if both exist.
+fn file_ids(directory: &Path) -> Option<[(u64, u64); 2]> {
+    let id = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    Some([id(directory)?, id(&directory.join(LOCK_FILE))?])
+}
+
+fn is_in_use(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::AddrInUse)
+}
+
+/// Explains why `directory` could not be locked.
+fn refusal(directory: &Path, error: &io::Error) -> StorageError {
+    if is_in_use(error) {
+        let reason = "the directory is in use by another Oxkeeper process. Stop that process, or \
+                      give this server its own dataDir and dataLogDir";
+        return unusable(directory, reason);
+    }
+    let remedy = "Check its owner, its permissions and the free space";
+    unusable(directory, format!("the directory is not writable: {error}. {remedy}"))
+}
+
 /// Whether an Oxkeeper server is known to be using the `version-2` directory `directory`.
 pub fn is_locked(directory: &Path) -> bool {
     let path = directory.join(LOCK_FILE);
@@ -116,7 +157,6 @@ pub fn is_locked(directory: &Path) -> bool {
 #[cfg(target_os = "linux")]
 fn socket_name(directory: &Path) -> io::Result<SocketAddr> {
     use std::os::linux::net::SocketAddrExt;
-    use std::os::unix::fs::MetadataExt;
 
     let found = fs::metadata(directory)?;
     SocketAddr::from_abstract_name(format!("oxkeeper-lock-{}-{}", found.dev(), found.ino()))
