@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use oxkeeper_proto::Zxid;
-use oxkeeper_storage::names;
+use oxkeeper_storage::{Dir, listing, names};
 
 use crate::Error;
 
@@ -25,6 +25,14 @@ impl Kind {
         match self {
             Kind::Log => names::log_zxid(name),
             Kind::Snapshot => names::snapshot_zxid(name),
+        }
+    }
+
+    /// Like [`Self::zxid`], but `None` for a file that a server ignores, such as an archive.
+    fn listed_zxid(self, path: &Path) -> Option<Zxid> {
+        match self {
+            Kind::Log => listing::zxid_of_path(Dir::Logs, path),
+            Kind::Snapshot => listing::zxid_of_path(Dir::Snapshots, path),
         }
     }
 
@@ -88,7 +96,8 @@ pub fn next_log(path: &Path) -> Option<Zxid> {
 pub fn later_logs(path: &Path) -> Vec<(Zxid, PathBuf)> {
     let Some(zxid) = Kind::Log.zxid(path) else { return Vec::new() };
     let siblings = fs::read_dir(directory_of(path)).into_iter().flatten().flatten();
-    let logs = siblings.filter_map(|entry| Some((Kind::Log.zxid(&entry.path())?, entry.path())));
+    let logs =
+        siblings.filter_map(|entry| Some((Kind::Log.listed_zxid(&entry.path())?, entry.path())));
     let mut later: Vec<_> = logs.filter(|(other, _)| zxid < *other).collect();
     later.sort();
     later
@@ -126,7 +135,7 @@ pub(crate) fn directly_in(kind: Kind, directory: &Path) -> Result<Vec<PathBuf>, 
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
-        if let Some(zxid) = kind.zxid(&path).filter(|_| path.is_file()) {
+        if let Some(zxid) = path.is_file().then(|| kind.listed_zxid(&path)).flatten() {
             found.push((zxid, path));
         }
     }
@@ -148,6 +157,9 @@ mod tests {
         fs::create_dir(&inner).unwrap();
         for name in ["log.a", "log.100000001", "log.9", "snapshot.0", "snapshot.a.gz", "myid"] {
             fs::write(inner.join(name), "").unwrap();
+        }
+        for archive in ["log.202701051200.tar", "snapshot.20270105.tar"] {
+            fs::write(inner.join(archive), "another format").unwrap();
         }
         let names = |paths: Vec<PathBuf>| -> Vec<String> {
             let name = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().to_owned();

@@ -7,7 +7,7 @@
 //! | module | purpose | `docs/spec/storage-formats.md` |
 //! |---|---|---|
 //! | [`disk`], [`real_disk`], `mem_disk` | files and directories | 1 |
-//! | [`names`] | file names | 1 |
+//! | [`names`], [`listing`] | file names; which files are logs and snapshots | 1 |
 //! | [`log_writer`], [`preallocation`], [`roll`] | appending, syncing, rolling | 2, 5 |
 //! | [`log_writer`], `closed_directory` | publishing snapshots and epochs; deleted files | 10.14 |
 //! | [`log_file`], [`log_reader`], `log_batch` | reading logs | 4 |
@@ -53,6 +53,7 @@ pub mod epochs;
 pub mod error;
 pub mod identity;
 mod installation;
+pub mod listing;
 pub mod load;
 mod log_batch;
 pub mod log_file;

@@ -5,18 +5,12 @@ use oxkeeper_proto::txn::payload_zxid;
 
 use crate::disk::{Dir, Disk, DiskFile};
 use crate::error::{LogProblem, StorageError};
+use crate::listing;
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, EndOfLog, LogFile, Step};
-use crate::names;
 
 /// Lists the first zxid and the name of each log, oldest first.
 pub fn log_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageError> {
-    let mut files: Vec<(Zxid, String)> = disk
-        .list(Dir::Logs)?
-        .into_iter()
-        .filter_map(|name| names::log_zxid(&name).map(|zxid| (zxid, name)))
-        .collect();
-    files.sort();
-    Ok(files)
+    Ok(listing::list(disk, Dir::Logs)?)
 }
 
 /// Selects the last log that begins before `from`, and all later ones.

@@ -59,8 +59,8 @@ pub fn snapshot_zxid(name: &str) -> Option<Zxid> {
     zxid_after(name, "snapshot")
 }
 
-/// Parses the hexadecimal zxid in `<prefix>.<zxid>[.<anything>]`. As in Apache ZooKeeper,
-/// `snapshot.31.gz.tmp` therefore counts as a snapshot of 0x31.
+/// Parses the hexadecimal zxid in `<prefix>.<zxid>[.<anything>]`. Whether a file with an unusual
+/// suffix counts depends on its contents; see [`listing`](crate::listing).
 fn zxid_after(name: &str, prefix: &str) -> Option<Zxid> {
     let digits = name.strip_prefix(prefix)?.strip_prefix('.')?.split('.').next()?;
     // `from_str_radix` would accept a sign, which no valid name has.

@@ -23,9 +23,9 @@ use oxkeeper_proto::Zxid;
 
 use crate::disk::{Dir, Disk, DiskError, DiskFile, is_disk_full, remove_durably};
 use crate::error::StorageError;
+use crate::listing;
 use crate::log_file::{LogFile, Step};
 use crate::log_reader::{LogReader, log_files};
-use crate::names::snapshot_zxid;
 use crate::text_file::{self, Content};
 use crate::verdict::Evidence;
 
@@ -77,8 +77,7 @@ impl Marker {
 }
 
 fn newest_snapshot<D: Disk>(disk: &D) -> Result<String, DiskError> {
-    let all = disk.list(Dir::Snapshots)?.into_iter();
-    let newest = all.filter_map(|name| Some((snapshot_zxid(&name)?, name))).max();
+    let newest = listing::list(disk, Dir::Snapshots)?.pop();
     Ok(newest.map_or_else(|| NO_SNAPSHOT.to_owned(), |(_, name)| name))
 }
 

@@ -11,7 +11,7 @@ use crate::decoded_ahead::decode_ahead;
 use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small};
 use crate::error::{SnapshotProblem, StorageError};
 use crate::snapshot_writer::HEADER;
-use crate::{MAX_RECORD_BYTES, names};
+use crate::{listing, names};
 
 /// How much is read and decoded at once, in bytes.
 const CHUNK: usize = 1 << 20;
@@ -45,12 +45,7 @@ pub struct SnapshotInfo {
 
 /// The snapshots of a directory, newest first.
 pub fn snapshot_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageError> {
-    let mut files: Vec<(Zxid, String)> = disk
-        .list(Dir::Snapshots)?
-        .into_iter()
-        .filter_map(|name| names::snapshot_zxid(&name).map(|zxid| (zxid, name)))
-        .collect();
-    files.sort();
+    let mut files = listing::list(disk, Dir::Snapshots)?;
     files.reverse();
     Ok(files)
 }
@@ -196,9 +191,9 @@ pub fn read_stream(
 }
 
 /// Reads a file front to back.
-struct FileSource<F> {
-    file: F,
-    offset: u64,
+pub(crate) struct FileSource<F> {
+    pub file: F,
+    pub offset: u64,
 }
 
 impl<F: DiskFile> Read for FileSource<F> {

@@ -21,7 +21,7 @@ use oxkeeper_replica::replica::{LearnerCounts, Restored};
 use oxkeeper_replica::{Client, FailedJoin, NewSessions, Now, Replica, Service};
 use oxkeeper_state::State;
 use oxkeeper_state::visibility::Visibility;
-use oxkeeper_storage::names;
+use oxkeeper_storage::{Dir, listing};
 use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Vote, Zab};
 use parking_lot::Mutex;
 
@@ -671,7 +671,7 @@ impl ServerView for View<'_> {
     fn last_snapshot(&self) -> Option<(Zxid, i64)> {
         let entries = std::fs::read_dir(self.inspector.config.data.snapshot_dir()).ok()?;
         let snapshots = entries.flatten().filter_map(|entry| {
-            let zxid = names::snapshot_zxid(&entry.file_name().to_string_lossy())?;
+            let zxid = listing::zxid_of_path(Dir::Snapshots, &entry.path())?;
             let written = entry.metadata().and_then(|metadata| metadata.modified()).ok()?;
             let since = written.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
             Some((zxid, since.as_secs() as i64))
