@@ -77,6 +77,8 @@ pub struct SnapshotJob<D: Disk> {
     purpose: Purpose,
     /// See [`SnapshotJob::imitate_fuzzy`].
     fuzzy: bool,
+    /// Begins the walk, which determines the snapshot's name.
+    new_walk: fn(&State) -> Walk,
     room: Option<Room>,
     work: Arc<Work<D>>,
 }
@@ -159,7 +161,23 @@ impl<D: Disk> SnapshotJob<D> {
     ) -> SnapshotJob<D> {
         let progress = Mutex::new(Progress::New);
         let work = Arc::new(Work { progress, written: 0.into(), is_urgent: false.into() });
-        SnapshotJob { disk, shared, settings, history, purpose, fuzzy: false, room: None, work }
+        SnapshotJob {
+            disk,
+            shared,
+            settings,
+            history,
+            purpose,
+            fuzzy: false,
+            new_walk: Walk::begin,
+            room: None,
+            work,
+        }
+    }
+
+    /// Avoids naming the snapshot after the start of an epoch. No log contains that zxid, so if the
+    /// snapshot were damaged, a start could not tell that the logs make up for it.
+    pub(crate) fn name_after_last_transaction(&mut self) {
+        self.new_walk = Walk::begin_at_last_transaction;
     }
 
     /// Lets a lack of `room` end the job with [`SnapshotStep::Outdated`] instead of an error.
@@ -339,7 +357,7 @@ impl<D: Disk> SnapshotJob<D> {
         }
         let (walk, state) = {
             let state = self.shared.state.read();
-            (begin_walk(&self.shared, &state, self.fuzzy), self.shared.state_id())
+            (begin_walk(&self.shared, &state, self.new_walk, self.fuzzy), self.shared.state_id())
         };
         if walk.zxid() < Zxid::ZERO {
             // This server has no tree, and waits for one.
@@ -368,8 +386,13 @@ impl<D: Disk> SnapshotJob<D> {
 }
 
 /// Begins a walk over the tree, with a memory limit on the old znode versions that it keeps.
-pub(crate) fn begin_walk(shared: &Shared, state: &State, fuzzy: bool) -> Walk {
-    let mut walk = Walk::begin(state);
+pub(crate) fn begin_walk(
+    shared: &Shared,
+    state: &State,
+    new_walk: fn(&State) -> Walk,
+    fuzzy: bool,
+) -> Walk {
+    let mut walk = new_walk(state);
     // The program, its buffers and the walks for learners need the rest.
     let free = shared.guard.memory_limit().saturating_sub(state.live_bytes() as usize);
     walk.limit_memory(Walk::usual_memory_limit(state).min((free / 4).max(MIN_PRE_IMAGE_BYTES)));

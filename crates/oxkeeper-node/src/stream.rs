@@ -73,7 +73,9 @@ impl TreeStream {
         if self.shared.state_id() != self.state_id {
             return StreamStep::Outdated;
         }
-        let walk = self.walk.get_or_insert_with(|| begin_walk(&self.shared, &state, self.fuzzy));
+        let walk = self
+            .walk
+            .get_or_insert_with(|| begin_walk(&self.shared, &state, Walk::begin, self.fuzzy));
         if walk.is_abandoned() {
             tracing::warn!(
                 "Abandoned sending a snapshot to a learner, because znodes change faster than the \

@@ -243,6 +243,7 @@ pub struct Shared {
     /// The current [`Service`], as a number.
     service: AtomicU8,
     has_role: AtomicBool,
+    is_leading: AtomicBool,
     /// Whether the server is shutting down, and will never serve again.
     shutting_down: AtomicBool,
     /// Requests taken from clients and not answered yet.
@@ -318,6 +319,7 @@ impl Shared {
             state_id: AtomicU64::new(0),
             service: AtomicU8::new(Service::None as u8),
             has_role: AtomicBool::new(false),
+            is_leading: AtomicBool::new(false),
             shutting_down: AtomicBool::new(false),
             outstanding: AtomicI64::new(0),
             held_back: Arc::default(),
@@ -417,6 +419,15 @@ impl Shared {
 
     pub(crate) fn set_has_role(&self, has_role: bool) {
         self.has_role.store(has_role, Ordering::Release);
+    }
+
+    /// Whether the server is standalone, or the established leader of its ensemble.
+    pub fn is_leading(&self) -> bool {
+        self.is_leading.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_is_leading(&self, is_leading: bool) {
+        self.is_leading.store(is_leading, Ordering::Release);
     }
 
     /// When the server last began to serve clients, in monotonic ms. Valid only while it serves.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use oxkeeper_proto::client::{EventKind, perms};
 use oxkeeper_proto::snapshot::StatPersisted;
-use oxkeeper_proto::{Acl, SessionId, Zxid};
+use oxkeeper_proto::{Acl, Epoch, SessionId, Zxid};
 
 use crate::acl_table::{AclTable, OPEN_ACL};
 use crate::apply::{Change, Changes};
@@ -97,6 +97,9 @@ pub struct State {
     last_mismatch: Option<DigestMismatch>,
     past_digests: VecDeque<(Zxid, u64)>,
     pub(crate) last_zxid: Zxid,
+    /// The start of an epoch that [`State::begin_epoch`] has made the last zxid, and the last
+    /// transaction before it.
+    epoch_start: Option<(Zxid, Zxid)>,
     /// The largest zxid that was loaded from a snapshot, or that `last_zxid` had before it was set.
     pub(crate) highest_earlier_zxid: Zxid,
     pub(crate) path_bytes: u64,
@@ -157,6 +160,7 @@ impl State {
             last_mismatch: None,
             past_digests: VecDeque::new(),
             last_zxid: Zxid::ZERO,
+            epoch_start: None,
             highest_earlier_zxid: Zxid(i64::MIN),
             path_bytes: 0,
             ledger: None,
@@ -195,10 +199,30 @@ impl State {
         self.last_zxid
     }
 
-    /// Sets the last zxid without a transaction: a new leader's epoch, a loaded snapshot's name.
+    /// Sets the last zxid without a transaction, as to the name of a loaded snapshot.
     pub fn set_last_zxid(&mut self, zxid: Zxid) {
         self.highest_earlier_zxid = self.highest_zxid();
         self.last_zxid = zxid;
+        self.epoch_start = None;
+    }
+
+    /// Advances the last zxid to the start of `epoch`, unless it is there already. No transaction
+    /// of an earlier epoch may be missing.
+    pub fn begin_epoch(&mut self, epoch: Epoch) {
+        let (start, last) = (Zxid::new(epoch, 0), self.last_transaction().max(Zxid::ZERO));
+        if self.last_zxid < start {
+            self.set_last_zxid(start);
+            self.epoch_start = Some((start, last));
+        }
+    }
+
+    /// Like [`State::last_zxid`], but without the effect of [`State::begin_epoch`]. The history on
+    /// disk reaches this zxid, whereas no log contains the start of an epoch.
+    pub fn last_transaction(&self) -> Zxid {
+        match self.epoch_start {
+            Some((start, last)) if start == self.last_zxid => last,
+            _ => self.last_zxid,
+        }
     }
 
     /// The largest zxid that clients of this tree may have seen: no stat has a larger one, and

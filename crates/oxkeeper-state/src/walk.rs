@@ -61,9 +61,8 @@ pub struct WalkEnd {
 }
 
 impl WalkEnd {
-    /// The sections of a snapshot that holds `state` as it is now.
-    fn of(state: &State) -> WalkEnd {
-        let last = state.last_zxid();
+    /// The sections of a snapshot that holds `state` as it is now, under the zxid `last`.
+    fn of(state: &State, last: Zxid) -> WalkEnd {
         let (digest, end) = match state.trust {
             Trust::Exact => ((last, state.digest()), last),
             Trust::FuzzyUntil { at, expected } => ((at, expected), at),
@@ -84,14 +83,23 @@ struct Parent {
 impl Walk {
     /// Begins a snapshot of `state` as it is now.
     pub fn begin(state: &State) -> Walk {
+        Walk::begin_at(state, state.last_zxid())
+    }
+
+    /// Like [`Walk::begin`], but names the snapshot after [`State::last_transaction`].
+    pub fn begin_at_last_transaction(state: &State) -> Walk {
+        Walk::begin_at(state, state.last_transaction())
+    }
+
+    fn begin_at(state: &State, zxid: Zxid) -> Walk {
         Walk {
-            zxid: state.last_zxid(),
+            zxid,
             tables: Box::new(Tables::of(state)),
             view: state.tree.freeze(),
             slots: state.tree.slots(),
             next: 0,
             nodes: 0,
-            end: Some(WalkEnd::of(state)),
+            end: Some(WalkEnd::of(state, zxid)),
         }
     }
 
@@ -208,7 +216,7 @@ impl Walk {
     /// The content of the sections that follow the nodes. The state must be the one of the last
     /// step or later.
     pub fn finish(&self, state: &State) -> WalkEnd {
-        self.end.unwrap_or_else(|| WalkEnd::of(state))
+        self.end.unwrap_or_else(|| WalkEnd::of(state, state.last_zxid()))
     }
 }
 

@@ -19,7 +19,8 @@ const INSTALL_ATTEMPTS: usize = 3;
 /// The reason for a snapshot in the background. A later variant is allowed in more situations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cause {
-    /// The start has replayed transactions. It needs all files of the history.
+    /// The start has replayed transactions, and the server is standalone or leads. It needs all
+    /// files of the history.
     Start,
     /// The backup or a download needs a snapshot. It needs all files of the history.
     Backup,
@@ -76,7 +77,8 @@ impl<D: Disk> Store<D> {
         if needs_space || has_tree && self.has_applied_rolled_log() {
             self.schedule.rolled_at = None;
             self.begin_snapshot(Cause::Growth, done)
-        } else if self.schedule.is_due_after_start && has_tree && self.shared.has_role() {
+        } else if self.schedule.is_due_after_start && has_tree && self.shared.is_leading() {
+            // As in Apache ZooKeeper, a learner takes none, or restarts could fill its disk.
             // The log is not rolled. It began at or before this snapshot, so the two are a whole
             // history even if the tree lags behind the log.
             self.schedule.is_due_after_start = false;
@@ -135,7 +137,12 @@ impl<D: Disk> Store<D> {
                 Cause::Operator if self.log.file_state() != FileState::Intact => Urgency::Rescue,
                 _ => Urgency::Optional,
             };
-            done(Done::TakeSnapshot(self.space.begin(self.snapshot(Purpose::Periodic), urgency)?));
+            let mut job = self.snapshot(Purpose::Periodic);
+            // The other causes may need a snapshot that is newer than the one of that transaction.
+            if matches!(cause, Cause::Start | Cause::Growth) {
+                job.name_after_last_transaction();
+            }
+            done(Done::TakeSnapshot(self.space.begin(job, urgency)?));
             return Ok(());
         };
         if cause == Cause::Growth {

@@ -48,8 +48,7 @@ impl Replica {
         if let Some(epoch) = epoch {
             // Advance to the start of the epoch, which the leader reports as its zxid, so that a
             // client that has seen this zxid is accepted here. No earlier transaction is missing.
-            let start = Zxid::new(epoch, 0).max(state.last_zxid());
-            state.set_last_zxid(start);
+            state.begin_epoch(epoch);
         }
         self.write_config_node(now, &mut state);
         if leading {
@@ -73,6 +72,7 @@ impl Replica {
             self.close_clients(now, Serving::Full);
         }
         self.shared.set_has_role(true);
+        self.shared.set_is_leading(leading);
         self.shared.set_service(if for_peers_only { Service::None } else { Service::Full });
     }
 
@@ -88,6 +88,7 @@ impl Replica {
     }
 
     fn stop_leading(&mut self) {
+        self.shared.set_is_leading(false);
         if let Some((former, work)) = self.leading.take().map(Leading::end) {
             self.former_leading = self.zab().is_some().then_some(former);
             self.drop_work(work);
