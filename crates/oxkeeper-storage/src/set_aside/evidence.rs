@@ -68,7 +68,9 @@ impl Survey {
         } else if old.tail.looks_committed || new.zxid < old.snapshot && !only_named_later {
             // An old snapshot beyond `new.zxid` counts, as snapshots hold only committed writes.
             Some(Evidence::CommittedTail)
-        } else if new.relation == HistoryRelation::Unknown && old.is_unrelated_to(disk, new)? {
+        } else if new.relation == HistoryRelation::Unknown
+            && (old.is_unrelated_to(disk, new)? || old.is_other_standalone(disk, new)?)
+        {
             Some(Evidence::UnrelatedTree)
         } else {
             None
@@ -192,6 +194,56 @@ impl OldHistory {
             | Txn::CreateSession { .. }
             | Txn::CloseSession { .. }
             | Txn::Error(_) => {}
+        }
+    }
+
+    /// Whether this is a standalone server's history with znodes, and the leader's snapshot has a
+    /// change that it lacks, although it has used that zxid. Servers that ran standalone at the
+    /// same time have similar zxids and times, so only an exact comparison tells them apart.
+    fn is_other_standalone<D: Disk>(
+        &self,
+        disk: &D,
+        new: &Replacement<'_>,
+    ) -> Result<bool, StorageError> {
+        let has_znodes = self.has_znodes || self.root_creates > 0;
+        let is_standalone = has_znodes && self.last.max(Zxid::ZERO).epoch() == 0;
+        let Some(theirs) = new.snapshot.filter(|_| is_standalone) else { return Ok(false) };
+        let changes = |node: &NodeRecord<'_>| {
+            let stat = &node.stat;
+            let is_client = !is_root(&node.path) && !is_system(&node.path);
+            let both = [(Zxid(stat.czxid), stat.ctime), (Zxid(stat.mzxid), stat.mtime)];
+            both.into_iter().filter(move |_| is_client)
+        };
+        // A tree that was restored as `snapshot.0` has zxids above the last one of its history.
+        let (mut own, mut used) = (None, self.last);
+        if let Some((_, name)) = newest_valid(disk, Zxid(i64::MAX))? {
+            visit(disk, &name, new.record_limit, |node| {
+                used = changes(node).fold(used, |used, (zxid, _)| used.max(zxid));
+                true
+            })?;
+            own = Some(name);
+        }
+        let mut newest = None;
+        visit(disk, theirs, new.record_limit, |node| {
+            newest = newest.max(changes(node).filter(|(zxid, _)| *zxid <= used).max());
+            true
+        })?;
+        let Some(change @ (zxid, time_ms)) = newest else { return Ok(false) };
+        let mut found = false;
+        if let Some(name) = own {
+            visit(disk, &name, new.record_limit, |node| {
+                found = changes(node).any(|own| own == change);
+                !found
+            })?;
+        }
+        let logged_time = || -> Result<_, StorageError> {
+            let mut reader = LogReader::new(disk.clone(), zxid, new.record_limit)?;
+            let record = reader.next_record()?.filter(|record| record.zxid == zxid);
+            Ok(record.and_then(|it| Some(Payload::decode(it.payload).ok()?.header.time_ms)))
+        };
+        match logged_time() {
+            Err(StorageError::Log { .. }) => Ok(!found),
+            logged => Ok(!found && logged? != Some(time_ms)),
         }
     }
 
