@@ -3,7 +3,7 @@
 import pytest
 
 from compat.lost_disks.runbook import shell
-from compat.lost_disks.site import LIMIT_S, Site, has_in_files, paths, report, write
+from compat.lost_disks.site import LIMIT_S, Site, clone, has_in_files, paths, report, write
 from compat.support import harness
 from compat.support.harness import until
 from compat.support.manual import blocks
@@ -67,6 +67,22 @@ def test_the_old_server_starts_last(site, writer, epochs, strays):
     if strays:
         write(site[1], *(f"/stray-{n}" for n in range(strays)))
     assert_refuses_until_recovered(site)
+
+
+@pytest.mark.parametrize("copied", [False, True], ids=["separate", "copied"])
+def test_servers_that_all_ran_standalone_serve_one_tree_and_keep_the_others(site, copied):
+    for server in site[:1] if copied else site:
+        run_alone(server, "oxkeeper", 0, znodes=[f"/only-on-{server.sid}"])
+    for server in site[1:] if copied else []:
+        clone(site[0].data, server)
+    site.form(site)
+    leader = site.leader()
+    served = {"/zookeeper", f"/only-on-{1 if copied else leader.sid}"}
+    assert [paths(server) for server in site] == [served] * 3
+    for server in site.followers():
+        own = f"/only-on-{1 if copied else server.sid}"
+        assert has_in_files(server.data, own, "set-aside.*")
+        assert ("may be the last copy" in server.log_text()) != copied
 
 
 @pytest.mark.slow

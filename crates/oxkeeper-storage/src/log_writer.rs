@@ -331,9 +331,9 @@ impl<D: Disk> TxnLog<D> {
     /// discarded, and the log continues after the snapshot's zxid. Returns the snapshot's name.
     ///
     /// The old history is [set aside](crate::set_aside) first, unless the snapshot is known to
-    /// contain it. Nothing is removed if the log ends at the snapshot's zxid and there is no
-    /// evidence that the histories differ. A crash leaves the old history, or an installation that
-    /// the next [`load`](crate::load::load) completes.
+    /// contain it. Nothing is removed if the log ends at the snapshot's zxid, no standalone server
+    /// has assigned that zxid, and there is no evidence that the histories differ. A crash leaves
+    /// the old history, or an installation that the next [`load`](crate::load::load) completes.
     pub fn install_snapshot(
         &mut self,
         snapshot: CompleteSnapshot<D>,
@@ -345,7 +345,10 @@ impl<D: Disk> TxnLog<D> {
         let differs =
             self.set_aside_for(&snapshot, relation).map_err(|error| self.poison(error))?;
         let zxid = snapshot.zxid();
-        let same = zxid == self.synced && self.batch.is_empty() && !differs;
+        // All standalone servers count from zxid 1, so an equal zxid of epoch 0 proves nothing.
+        let is_unproven =
+            Zxid::ZERO < zxid && zxid.epoch() == 0 && relation != HistoryRelation::Same;
+        let same = zxid == self.synced && self.batch.is_empty() && !differs && !is_unproven;
         let installed =
             if same { self.keep_history(snapshot) } else { self.replace_history(snapshot) };
         self.files.snapshot = self.files.snapshot.filter(|_| same).max(Some(zxid));

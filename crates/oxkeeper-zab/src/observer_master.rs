@@ -179,9 +179,8 @@ impl ObserverMaster {
         logged: Option<&[Proposal]>,
         out: &mut Vec<Output>,
     ) {
-        if core.identities.own.confirmed().is_some() {
-            self.links.disregard_unrelated_history(core, id, &core.identities.own);
-        }
+        let identity = Some(&core.identities.own).filter(|own| own.confirmed().is_some());
+        self.links.disregard_unrelated_history(core, id, identity);
         let Some(link) = self.links.get_mut(&id) else { return };
         let ours = core.marks.applied();
         if ours < link.last_zxid && link.last_zxid.epoch() == self.epoch {

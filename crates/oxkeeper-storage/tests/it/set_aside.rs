@@ -368,3 +368,31 @@ fn an_entry_with_a_damaged_note_needs_attention_and_still_opens() {
     set_aside::remove(&disk, 1).unwrap();
     assert!(numbers(&disk).is_empty());
 }
+
+#[test]
+fn a_standalone_history_is_replaced_at_an_equal_zxid_and_reported_unless_it_is_a_copy() {
+    // The own znode of zxid 2 was created at the time 2.
+    for (ctime, expected) in [(2, None), (1, Some(Evidence::UnrelatedTree))] {
+        let disk = MemDisk::new("a");
+        put_snapshot(&disk, Zxid::ZERO);
+        write(&disk, Zxid::ZERO, (1..=3).map(|n| z(0, n)));
+        let old = content(&disk);
+        let theirs = |disk: &MemDisk| {
+            let (czxid, mut body) = (2, Vec::new());
+            put_tables(&mut body, [].into_iter(), [].into_iter());
+            put_node(&mut body, "", Some(b""), -1, &StatPersisted::default());
+            let stat = StatPersisted { czxid, mzxid: czxid, ctime, mtime: ctime, ..<_>::default() };
+            put_node(&mut body, "/a", Some(b""), -1, &stat);
+            put_nodes_end(&mut body);
+            let mut writer =
+                SnapshotWriter::create_for_install(disk.clone(), z(0, 3), Compression::None)
+                    .unwrap();
+            writer.write(&body).unwrap();
+            writer.complete(&Default::default()).unwrap()
+        };
+        install_snapshot(&disk, Unknown, theirs);
+        assert_eq!(evidence(&disk), [expected]);
+        assert_eq!(data_files(&disk), ["snapshot.3"]);
+        assert_eq!(opened(&disk, &set_aside::list(&disk).unwrap()[0]), old);
+    }
+}

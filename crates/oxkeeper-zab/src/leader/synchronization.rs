@@ -52,7 +52,7 @@ impl Leader {
             Wait::NewLeaderAcks <= self.wait,
             "the history is settled by a quorum of ACKEPOCHs"
         );
-        self.links.disregard_unrelated_history(core, id, &self.identity);
+        self.links.disregard_unrelated_history(core, id, Some(&self.identity));
         self.match_idle_epochs(core, id);
         if !self.links.send_history(core, id, logged, out) {
             return;

@@ -36,13 +36,23 @@ impl Links {
     }
 
     /// Treats a learner as empty if its zxids may come from an unrelated history. The learner then
-    /// gets a SNAP, and keeps a copy of its old data.
-    pub fn disregard_unrelated_history(&mut self, core: &Core, id: LinkId, ours: &Identity) {
-        let is_unrelated =
-            |theirs: &Identity| theirs.is_unrelated_to(ours) || core.may_predate(theirs);
+    /// gets a SNAP, and keeps a copy of its old data. `ours` is the identity of this server's
+    /// history, if that is known.
+    ///
+    /// A zxid of epoch 0 never proves a common history. Only standalone servers write in that
+    /// epoch, and each of them counts from 1.
+    pub fn disregard_unrelated_history(
+        &mut self,
+        core: &Core,
+        id: LinkId,
+        ours: Option<&Identity>,
+    ) {
+        let is_unrelated = |(theirs, ours): (&Identity, &Identity)| {
+            theirs.is_unrelated_to(ours) || core.may_predate(theirs)
+        };
         if let Some(link) = self.get_mut(&id)
-            && (link.identity.as_ref().is_some_and(is_unrelated)
-                || link.last_zxid.epoch() < core.identities.shared_from)
+            && (link.identity.as_ref().zip(ours).is_some_and(is_unrelated)
+                || link.last_zxid.epoch() < core.identities.shared_from.max(1))
             && Zxid::ZERO < link.last_zxid
         {
             // To force a SNAP, the learner's zxid must be below this server's, even if that is 0.

@@ -721,3 +721,27 @@ fn a_request_for_recovery_that_meets_a_leader_of_the_same_ensemble_is_reported_a
         assert_eq!(world.zab(1).has_dropped_recovery(), !is_first);
     }
 }
+
+/// Each has run standalone, so equal zxids name different transactions. Server 3 leads.
+#[test]
+fn former_standalone_servers_get_a_snapshot_whatever_their_zxid_is() {
+    for (masters, writes) in [(false, [3, 3, 3, 3]), (false, [1, 2, 3, 5]), (true, [3, 3, 3, 2])] {
+        let mut world = World::new(&Settings { observers: 1, masters, ..Settings::default() });
+        world.with_ids.extend([1, 2, 3, 4]);
+        world.check.split = true;
+        for (id, writes) in (1..).zip(writes) {
+            let write = |counter| {
+                let zxid = Zxid::new(0, counter);
+                Proposal { zxid, payload: common::payload(zxid, &format!("only on {id}")) }
+            };
+            let disk = &mut world.servers.get_mut(&id).unwrap().disk;
+            (disk.log, disk.has_znodes) = ((1..=writes).map(write).collect(), true);
+        }
+        let history = world.server(3).disk.log.clone();
+        [3, 2, 1, 4].into_iter().for_each(|id| world.start(id));
+        assert_all_serve(&mut world, &history);
+        for id in [1, 2, 4] {
+            assert_eq!(world.server(id).disk.replaced, [HistoryRelation::Unknown], "server {id}");
+        }
+    }
+}
