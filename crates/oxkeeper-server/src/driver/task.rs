@@ -19,6 +19,7 @@ use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::{Client, Input, Replica, Service};
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, block_in_place, yield_now};
 use tokio::time::sleep;
 
@@ -42,6 +43,9 @@ pub enum Event {
     Disconnected(Arc<Client>, Disconnect),
     /// A look at the replica and its learners, for operators.
     Query(Query),
+    /// Asks the task to drop this sender once it has handled all earlier events, and has returned
+    /// the memory of a tree that they have freed.
+    AfterStep(oneshot::Sender<()>),
     /// Ends the replica task.
     Stop,
 }
@@ -66,7 +70,7 @@ impl Event {
             }
             Event::Node(N::Input(_)) | Event::Query(_) => !self.is_long(),
             Event::Disconnected(..) => true,
-            Event::Stop => false,
+            Event::AfterStep(_) | Event::Stop => false,
         }
     }
 
@@ -79,7 +83,7 @@ impl Event {
                 Input::Reloaded(..) | Input::SnapshotReceived(_) | Input::Restore(_)
             ),
             Event::Node(N::Port { event, .. }) => matches!(event, PortEvent::SnapshotReceived(_)),
-            Event::Disconnected(..) | Event::Query(_) | Event::Stop => false,
+            Event::Disconnected(..) | Event::Query(_) | Event::AfterStep(_) | Event::Stop => false,
         }
     }
 }
@@ -263,6 +267,7 @@ impl Driver {
     fn step(&mut self, events: &mut Vec<Event>) -> bool {
         let had_tree = !self.node.replica().has_dropped_tree();
         let now = self.clock.now();
+        let mut waiting = Vec::new();
         for event in events.drain(..) {
             if matches!(event, Event::Node(oxkeeper_node::Event::Port { .. })) {
                 self.measure_if_queue_is_long(now);
@@ -274,6 +279,7 @@ impl Driver {
                     self.node.handle(now, oxkeeper_node::Event::Input(Input::Disconnected(client)));
                 }
                 Event::Query(query) => query(self.node.replica(), &self.io),
+                Event::AfterStep(sender) => waiting.push(sender),
                 Event::Stop => {
                     self.ends_by = Some(Instant::now() + HANDOVER_LIMIT);
                     let handover = oxkeeper_node::Event::Input(Input::Handover(None));
@@ -285,6 +291,7 @@ impl Driver {
             // Another thread builds the next tree, and cannot reuse this memory.
             oxkeeper_host::heap::give_back_free_memory();
         }
+        drop(waiting);
         self.node.finish(now, &mut self.io);
         let took_us = self.clock.mono_us() - now.mono_us;
         self.node.replica().shared().metrics.state_lock_hold.record(now.mono_us + took_us, took_us);

@@ -20,8 +20,8 @@ use crate::quorum::election_links::Contact;
 use crate::quorum::election_log::ElectionLog;
 use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::quorum_links::{
-    APACHE_REFUSED_FOR, LeaderEvent, LeaderLink, LeaderLinkConfig, LearnerEvent, LearnerListener,
-    LinkLimits, ListenerConfig, REFUSED_FOR,
+    APACHE_REFUSED_FOR, AfterStep, LeaderEvent, LeaderLink, LeaderLinkConfig, LearnerEvent,
+    LearnerListener, LinkLimits, ListenerConfig, REFUSED_FOR,
 };
 
 /// How the peers of an ensemble are reached.
@@ -74,6 +74,7 @@ pub struct Peers {
     runtime: Handle,
     election_log: Arc<ElectionLog>,
     events: PortEvents,
+    after_step: AfterStep,
     next_link: Arc<AtomicU64>,
     leader: Option<LeaderLink>,
     listener: Option<LearnerListener>,
@@ -86,9 +87,19 @@ impl Peers {
         runtime: Handle,
         election_log: Arc<ElectionLog>,
         events: PortEvents,
+        after_step: AfterStep,
     ) -> Peers {
         let next_link = Arc::new(AtomicU64::new(1));
-        Peers { config, runtime, election_log, events, next_link, leader: None, listener: None }
+        Peers {
+            config,
+            runtime,
+            election_log,
+            events,
+            after_step,
+            next_link,
+            leader: None,
+            listener: None,
+        }
     }
 
     /// Applies a committed membership. New members may connect at once, and their addresses are
@@ -144,7 +155,8 @@ impl Peers {
         let report = self.events.clone();
         let events = move |event| report(role, leader_event(event));
         self.election_log.took("FOLLOWING");
-        self.leader = Some(LeaderLink::connect(&self.runtime, config, sink, events));
+        let after_step = self.after_step.clone();
+        self.leader = Some(LeaderLink::connect(&self.runtime, config, sink, after_step, events));
     }
 
     /// Gives up the connection to the leader.

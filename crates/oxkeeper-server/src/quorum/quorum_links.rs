@@ -17,6 +17,7 @@ use std::time::Duration;
 
 mod leader_link;
 mod learner_listener;
+mod new_tree;
 mod packets;
 mod received;
 #[cfg(test)]
@@ -25,6 +26,7 @@ mod tests;
 pub use crate::quorum::outbox::SnapshotSource;
 pub use leader_link::{LeaderEvent, LeaderLink, LeaderLinkConfig};
 pub use learner_listener::{LearnerConnection, LearnerEvent, LearnerListener, ListenerConfig};
+pub use new_tree::AfterStep;
 
 /// One connection accepted on this server's quorum port, as `oxkeeper_zab::LinkId`. Increasing,
 /// never reused while the server runs.

@@ -377,6 +377,7 @@ fn join_ensemble(
     let election_config = settings::election_config(config, quorum, transports.peers.clone());
     let election = runtime.block_on(ElectionLinks::start(election_config, election_events))?;
     let heartbeats = Heartbeats::start(quorum.failover.leader_timeout_ms, &resources.lifecycle)?;
+    let for_trees = for_peers.clone();
     let peers = Peers::new(
         settings::peer_config(
             config,
@@ -389,6 +390,7 @@ fn join_ensemble(
         runtime.handle().clone(),
         election.log(),
         Arc::new(move |role, event| for_peers.push(Event::port(role, event))),
+        Arc::new(move |sender| for_trees.push(Event::AfterStep(sender))),
     );
     Ok(Some((election, peers)))
 }

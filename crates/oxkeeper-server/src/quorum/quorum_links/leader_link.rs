@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::LinkLimits;
+use super::new_tree::{AfterStep, NewTree};
 use super::packets::PacketReader;
 use super::received::Received;
 use crate::auth::peer_access::PeerAccess;
@@ -88,6 +89,8 @@ pub enum LeaderEvent<S> {
 pub struct LeaderLink {
     slot: Arc<Mutex<Slot>>,
     task: AbortHandle,
+    /// Frees the tree of an unfinished snapshot stream.
+    discard_tree: Box<dyn Fn() + Send + Sync>,
     errors: Arc<LinkErrors>,
     addresses: Vec<HostPort>,
     begun: Instant,
@@ -117,20 +120,24 @@ impl Slot {
 }
 
 impl LeaderLink {
-    /// Starts connecting. `new_sink` makes the receiver of a snapshot when a SNAP packet has come.
-    /// `events` is called from runtime threads and must not block.
+    /// Starts connecting. `new_sink` makes the receiver of a snapshot when a SNAP packet has come,
+    /// and `after_step` has confirmed that it was handled. `events` is called from runtime threads
+    /// and must not block.
     pub fn connect<S: SnapshotSink + Send + 'static>(
         runtime: &Handle,
         config: LeaderLinkConfig,
         new_sink: impl Fn() -> S + Send + Sync + 'static,
+        after_step: AfterStep,
         events: impl Fn(LeaderEvent<S>) + Send + Sync + 'static,
     ) -> LeaderLink {
+        let tree = Arc::new(NewTree::new(new_sink, after_step));
+        let own_tree = tree.clone();
         let slot = Arc::<Mutex<Slot>>::default();
         let own = slot.clone();
         let errors = config.access.errors.clone();
         let addresses = config.addresses.clone();
         let task = runtime.spawn(async move {
-            let reason = run(&config, &slot, &new_sink, &events).await;
+            let reason = run(&config, &slot, &tree, &events).await;
             // `close` aborts this task, but the connection may have ended at the same moment.
             if !slot.lock().closed_by_owner {
                 // Log alerts match this line of Apache ZooKeeper, and "Disconnected from leader".
@@ -143,6 +150,7 @@ impl LeaderLink {
         LeaderLink {
             slot: own,
             task: task.abort_handle(),
+            discard_tree: Box::new(move || own_tree.discard()),
             errors,
             addresses,
             begun: Instant::now(),
@@ -165,7 +173,7 @@ impl LeaderLink {
     }
 
     /// Closes the connection, or gives up connecting. No event follows, except one that is being
-    /// delivered right now.
+    /// delivered right now. The tree of an unfinished snapshot stream is freed before it returns.
     pub fn close(&self) {
         self.task.abort();
         let mut slot = self.slot.lock();
@@ -186,6 +194,8 @@ impl LeaderLink {
         if let Some(outbox) = &slot.outbox {
             outbox.close(None);
         }
+        drop(slot);
+        (self.discard_tree)();
     }
 }
 
@@ -215,7 +225,7 @@ async fn attempt(config: &LeaderLinkConfig, limit: Duration) -> io::Result<Strea
 async fn run<S: SnapshotSink + Send + 'static>(
     config: &LeaderLinkConfig,
     slot: &Mutex<Slot>,
-    new_sink: &(impl Fn() -> S + Send + Sync),
+    tree: &NewTree<S>,
     events: &(impl Fn(LeaderEvent<S>) + Send + Sync),
 ) -> String {
     let start = Instant::now();
@@ -223,7 +233,7 @@ async fn run<S: SnapshotSink + Send + 'static>(
         let left = config.connect_timeout.saturating_sub(start.elapsed());
         let reason = match attempt(config, left).await {
             Err(error) => format!("cannot connect to the leader: {error}"),
-            Ok(stream) => match serve(stream, config, slot, new_sink, events).await {
+            Ok(stream) => match serve(stream, config, slot, tree, events).await {
                 Ended::Refused(reason) => reason,
                 Ended::Lost(reason) => return reason,
             },
@@ -249,7 +259,7 @@ async fn serve<S: SnapshotSink + Send + 'static>(
     stream: Stream,
     config: &LeaderLinkConfig,
     slot: &Mutex<Slot>,
-    new_sink: &(impl Fn() -> S + Send + Sync),
+    tree: &NewTree<S>,
     events: &(impl Fn(LeaderEvent<S>) + Send + Sync),
 ) -> Ended {
     let address = match stream.peer_addr() {
@@ -272,7 +282,7 @@ async fn serve<S: SnapshotSink + Send + 'static>(
     }
     let mut synced = false;
     let reason =
-        read(&mut reader, &outbox, &config.heartbeats, slot, &mut synced, new_sink, events).await;
+        read(&mut reader, &outbox, &config.heartbeats, slot, &mut synced, tree, events).await;
     warn!(
         "Disconnected from leader (with address: {address}). Was connected for {}ms. Sync state: \
          {synced}",
@@ -322,7 +332,7 @@ async fn read<S: SnapshotSink + Send + 'static>(
     heartbeats: &Heartbeats,
     slot: &Mutex<Slot>,
     synced: &mut bool,
-    new_sink: &(impl Fn() -> S + Send + Sync),
+    tree: &NewTree<S>,
     events: &(impl Fn(LeaderEvent<S>) + Send + Sync),
 ) -> String {
     let mut is_watched = false;
@@ -355,11 +365,12 @@ async fn read<S: SnapshotSink + Send + 'static>(
             events(LeaderEvent::Packets(vec![Packet::bare(PacketKind::Heartbeat, Zxid::ZERO)]));
         }
         let next = if snapshot {
+            tree.begin(|| events(LeaderEvent::SnapshotProgress)).await;
             let progress = |bytes| {
                 slot.lock().received.note_data(bytes, None);
                 events(LeaderEvent::SnapshotProgress);
             };
-            match reader.snapshot(new_sink(), progress).await {
+            match reader.snapshot(tree, progress).await {
                 Ok(sink) => {
                     slot.lock().received.note_data(reader.total, None);
                     events(LeaderEvent::SnapshotReceived(sink));

@@ -7,9 +7,9 @@ use oxkeeper_proto::Reader;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::snapshot::{BodyDecoder, SNAP_SIGNATURE, SnapshotSink};
 use tokio::io::AsyncReadExt;
-use tokio::runtime::Handle;
 use tokio::time::Instant;
 
+use super::new_tree::NewTree;
 use crate::net::stream::ReadHalf;
 
 /// The buffer capacity that is reserved for one read of packets, in bytes.
@@ -17,7 +17,7 @@ const PACKET_READ: usize = 64 << 10;
 /// The buffer capacity that is reserved for one read of a snapshot stream, in bytes.
 const SNAPSHOT_READ: usize = 1 << 20;
 /// Least time between two reports of progress of a snapshot.
-const PROGRESS_EVERY: Duration = Duration::from_millis(100);
+pub(super) const PROGRESS_EVERY: Duration = Duration::from_millis(100);
 /// The bytes that a packet or snapshot item may have in addition to a string or buffer of full
 /// length.
 const SLACK: usize = 1 << 20;
@@ -99,21 +99,17 @@ impl PacketReader {
         }
     }
 
-    /// Reads the stream after a SNAP packet into `sink`. Now and then, `progress` gets the
-    /// bytes that the connection has brought.
-    pub(super) async fn snapshot<S: SnapshotSink + Send + 'static>(
+    /// Reads the stream after a SNAP packet into `tree`, and takes the result out of it. Now and
+    /// then, `progress` gets the bytes that the connection has brought.
+    pub(super) async fn snapshot<S: SnapshotSink>(
         &mut self,
-        sink: S,
+        tree: &NewTree<S>,
         mut progress: impl FnMut(u64),
     ) -> Result<S, String> {
+        const CLOSED: &str = "this server closed the connection";
         let mut body = BodyDecoder::new(self.max_len);
-        let mut sink = Discarded(Some(sink));
         let mut told = Instant::now();
-        loop {
-            let Some(into) = &mut sink.0 else { unreachable!("taken only at the end") };
-            if self.decode_body(&mut body, into)? {
-                break;
-            }
+        while !tree.fill(|sink| self.decode_body(&mut body, sink)).ok_or(CLOSED)?? {
             if told.elapsed() >= PROGRESS_EVERY {
                 told = Instant::now();
                 progress(self.total);
@@ -121,10 +117,7 @@ impl PacketReader {
             self.fill_by(SNAPSHOT_READ).await?;
         }
         self.signature().await?;
-        match sink.0.take() {
-            Some(sink) => Ok(sink),
-            None => unreachable!("taken only here"),
-        }
+        Ok(tree.take().ok_or(CLOSED)?)
     }
 
     /// Decodes what has arrived; true at the end of the body.
@@ -163,19 +156,5 @@ impl PacketReader {
         }
         self.buf.advance(LEN);
         Ok(())
-    }
-}
-
-/// A half-read snapshot can hold millions of nodes: if it is given up, a blocking thread frees it.
-struct Discarded<S: Send + 'static>(Option<S>);
-
-impl<S: Send + 'static> Drop for Discarded<S> {
-    fn drop(&mut self) {
-        if let (Some(sink), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
-            runtime.spawn_blocking(move || {
-                drop(sink);
-                oxkeeper_host::heap::give_back_free_memory();
-            });
-        }
     }
 }
