@@ -53,6 +53,14 @@ enum Entry<S> {
     Snapshot(S),
 }
 
+/// The largest unwritten buffer that would by itself overflow the queue while memory is scarce.
+#[derive(Clone, Copy, Debug, Default)]
+struct Exempt {
+    len: usize,
+    /// The number of bytes that must be written until this buffer has left the queue.
+    remaining: usize,
+}
+
 /// The queue of one direction of one connection. `S` produces a snapshot stream.
 #[derive(Debug)]
 pub struct OutboxQueue<S> {
@@ -64,6 +72,8 @@ pub struct OutboxQueue<S> {
     scarce_limit: usize,
     /// The bytes of a DIFF that are not written yet.
     history: usize,
+    /// The buffer that passes in addition to the limit, if there is one.
+    exempt: Exempt,
     /// True while a batch or snapshot is being written. Nothing else may use the socket then.
     is_writing: bool,
 }
@@ -77,6 +87,7 @@ impl<S> OutboxQueue<S> {
             limit,
             scarce_limit: limit / 4,
             history: 0,
+            exempt: Exempt::default(),
             is_writing: false,
         }
     }
@@ -118,8 +129,8 @@ impl<S> OutboxQueue<S> {
     ///
     /// # Errors
     ///
-    /// Fails if the limit is exceeded. An otherwise empty queue accepts a buffer of any size, so
-    /// that a large `jute.maxbuffer` works.
+    /// Fails if the limit is exceeded. One large buffer of any size does not count, because it may
+    /// hold a transaction from a server with a higher `jute.maxbuffer`.
     pub fn push(
         &mut self,
         buffer: Bytes,
@@ -127,17 +138,23 @@ impl<S> OutboxQueue<S> {
     ) -> Result<(), Overflow> {
         let bytes = self.bytes + buffer.len();
         let scarce_limit = self.limit.min(self.scarce_limit + self.history);
-        if scarce_limit.max(buffer.len()) < bytes {
+        // A DIFF has its own allowance, which is part of `scarce_limit`.
+        let exempt = match scarce_limit.max(self.exempt.len) < buffer.len() {
+            true => Exempt { len: buffer.len(), remaining: bytes },
+            false => self.exempt,
+        };
+        let counted = bytes - exempt.len;
+        if scarce_limit < counted {
             let limit = match pressure() {
                 Pressure::Spare => self.limit.saturating_mul(2),
                 Pressure::Normal => self.limit,
                 Pressure::Scarce => scarce_limit,
             };
-            if limit < bytes {
+            if limit < counted {
                 return Err(Overflow { bytes });
             }
         }
-        self.bytes = bytes;
+        (self.bytes, self.exempt) = (bytes, exempt);
         self.entries.push_back(Entry::Buffer(buffer));
         Ok(())
     }
@@ -171,6 +188,10 @@ impl<S> OutboxQueue<S> {
     pub fn written(&mut self, bytes: usize) {
         self.history = self.history.saturating_sub(bytes);
         self.bytes -= bytes;
+        self.exempt = match self.exempt.remaining.saturating_sub(bytes) {
+            0 => Exempt::default(),
+            remaining => Exempt { remaining, ..self.exempt },
+        };
     }
 
     /// Empties the queue, and returns its content for the caller to drop. Dropping a snapshot
@@ -218,25 +239,25 @@ mod tests {
 
     #[test]
     fn spare_memory_doubles_the_limit() {
-        let mut queue = OutboxQueue::<()>::new(10);
-        assert_eq!(
-            queue
-                .push(buffer(10), || Pressure::Spare)
-                .and(queue.push(buffer(10), || Pressure::Spare)),
-            Ok(())
-        );
-        assert_eq!(queue.push(buffer(1), || Pressure::Spare), Err(Overflow { bytes: 21 }));
+        let mut queue = OutboxQueue::<()>::new(40);
+        for _ in 0..8 {
+            assert_eq!(queue.push(buffer(10), || Pressure::Spare), Ok(()));
+        }
+        assert_eq!(queue.push(buffer(1), || Pressure::Spare), Err(Overflow { bytes: 81 }));
     }
 
     #[test]
-    fn buffers_count_until_they_are_written_and_one_alone_always_passes() {
-        let mut queue = OutboxQueue::<()>::new(10);
-        assert_eq!(queue.push(buffer(50), Pressure::default), Ok(()));
+    fn one_buffer_of_any_size_passes_between_others_until_it_is_written() {
+        let mut queue = OutboxQueue::<()>::new(40);
+        for len in [4, 500, 6] {
+            assert_eq!(queue.push(buffer(len), || Pressure::Scarce), Ok(()));
+        }
         assert!(queue.next_work().is_some());
-        assert_eq!(queue.push(buffer(1), Pressure::default), Err(Overflow { bytes: 51 }));
-        queue.allow(41);
-        assert_eq!(queue.push(buffer(1), Pressure::default), Ok(()));
-        queue.written(50);
-        assert_eq!((queue.bytes(), queue.limit()), (1, 51));
+        assert_eq!(queue.push(buffer(1), || Pressure::Scarce), Err(Overflow { bytes: 511 }));
+        assert_eq!(queue.push(buffer(500), Pressure::default), Err(Overflow { bytes: 1010 }));
+        queue.written(510);
+        assert_eq!(queue.push(buffer(10), || Pressure::Scarce), Ok(()));
+        assert_eq!(queue.push(buffer(1), || Pressure::Scarce), Err(Overflow { bytes: 11 }));
+        assert_eq!(queue.push(buffer(300), || Pressure::Scarce), Ok(()));
     }
 }

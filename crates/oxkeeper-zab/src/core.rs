@@ -512,7 +512,7 @@ impl Core {
 
     /// Fails if the unflushed appends exceed the queue limit.
     pub fn check_disk_bytes(&self) -> Result<(), Lost> {
-        let bytes = self.unflushed.bytes();
+        let bytes = self.unflushed.counted_bytes();
         if self.queue_capacity() < bytes { Err(Lost::DiskTooSlow { bytes }) } else { Ok(()) }
     }
 

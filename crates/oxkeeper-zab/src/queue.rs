@@ -1,6 +1,9 @@
 //! Queues of proposals that wait for the disk, a commit or NEWLEADER. Each counts its bytes, so
 //! that a slow disk or peer is noticed before the memory runs out.
 //!
+//! The leader may have a higher `jute.maxbuffer` than this server, so one proposal of any size
+//! passes in addition to a queue's limit; see [`QueueSize`].
+//!
 //! All other collections are bounded too: votes and reported histories by the number of members, a
 //! learner's commits by their proposals, and its unsent ACKs by the unflushed appends. Deferred
 //! commits are a range. `links` limits links and syncs, and `history` the cached proposals.
@@ -8,6 +11,7 @@
 use std::collections::VecDeque;
 
 use oxkeeper_proto::Zxid;
+use oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
 
 use crate::Proposal;
 
@@ -16,6 +20,45 @@ use crate::Proposal;
 pub const MAX_QUEUED_BYTES: usize = 512 << 20;
 /// The approximate number of bytes that a queued proposal uses in addition to its payload.
 const OVERHEAD: usize = 100;
+/// A transaction of more bytes than this needs a raised `jute.maxbuffer`.
+const LARGE_BYTES: usize = 2 * DEFAULT_MAX_BUFFER + OVERHEAD;
+
+/// The bytes of the entries of a queue.
+#[derive(Clone, Debug, Default, Hash)]
+pub struct QueueSize {
+    total: usize,
+    /// The sizes of the entries above [`LARGE_BYTES`], ascending.
+    large: Vec<usize>,
+}
+
+impl QueueSize {
+    /// Counts an entry of this many bytes.
+    pub fn add(&mut self, bytes: usize) {
+        self.total += bytes;
+        if LARGE_BYTES < bytes {
+            self.large.insert(self.large.partition_point(|other| *other < bytes), bytes);
+        }
+    }
+
+    /// Stops counting an entry that was added with this many bytes.
+    pub fn remove(&mut self, bytes: usize) {
+        self.total -= bytes;
+        if let Ok(at) = self.large.binary_search(&bytes) {
+            self.large.remove(at);
+        }
+    }
+
+    /// The bytes of all entries.
+    pub fn total(&self) -> usize {
+        self.total
+    }
+
+    /// The bytes that count against the queue's limit: all but the largest entry above
+    /// [`LARGE_BYTES`]. Otherwise one write could end the roles of all followers.
+    pub fn counted(&self) -> usize {
+        self.total - self.large.last().unwrap_or(&0)
+    }
+}
 
 impl Proposal {
     /// The bytes that this proposal counts against [`crate::Limits::queued_bytes`] in any queue.
@@ -28,18 +71,18 @@ impl Proposal {
 #[derive(Clone, Debug, Default, Hash)]
 pub struct ProposalQueue {
     proposals: VecDeque<Proposal>,
-    bytes: usize,
+    size: QueueSize,
 }
 
 impl ProposalQueue {
     pub fn push_back(&mut self, proposal: Proposal) {
-        self.bytes += proposal.queued_bytes();
+        self.size.add(proposal.queued_bytes());
         self.proposals.push_back(proposal);
     }
 
     pub fn pop_front(&mut self) -> Option<Proposal> {
         let proposal = self.proposals.pop_front()?;
-        self.bytes -= proposal.queued_bytes();
+        self.size.remove(proposal.queued_bytes());
         Some(proposal)
     }
 
@@ -50,7 +93,12 @@ impl ProposalQueue {
 
     /// The sum of [`Proposal::queued_bytes`] over the queue.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.size.total()
+    }
+
+    /// See [`QueueSize::counted`].
+    pub fn counted_bytes(&self) -> usize {
+        self.size.counted()
     }
 }
 
@@ -84,20 +132,20 @@ pub struct Append {
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Unflushed {
     appends: VecDeque<Append>,
-    bytes: usize,
+    size: QueueSize,
 }
 
 impl Unflushed {
     pub fn appended(&mut self, proposal: &Proposal, at_ms: u64) {
         let bytes = proposal.queued_bytes();
-        self.bytes += bytes;
+        self.size.add(bytes);
         self.appends.push_back(Append { zxid: proposal.zxid, bytes, at_ms });
     }
 
     /// Removes the appends up to `zxid`, which are durable now.
     pub fn flushed(&mut self, zxid: Zxid) {
         while let Some(append) = self.appends.pop_front_if(|append| append.zxid <= zxid) {
-            self.bytes -= append.bytes;
+            self.size.remove(append.bytes);
         }
     }
 
@@ -115,6 +163,11 @@ impl Unflushed {
 
     /// The sum of [`Proposal::queued_bytes`] over the queue.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.size.total()
+    }
+
+    /// See [`QueueSize::counted`].
+    pub fn counted_bytes(&self) -> usize {
+        self.size.counted()
     }
 }

@@ -17,6 +17,7 @@ use oxkeeper_proto::{OpCode, SessionId, Zxid};
 
 use crate::Output;
 use crate::core::Core;
+use crate::queue::QueueSize;
 use window::Window;
 
 /// The session id that marks a REVALIDATE as a receipt. No client gets this id.
@@ -78,7 +79,7 @@ pub struct Uplink {
     turn: u64,
     /// The latest turn of any packet that no sync may overtake.
     sync_turn: u64,
-    waiting_bytes: usize,
+    waiting_size: QueueSize,
     /// The number of waiting packets that no sync may overtake.
     sync_blockers: usize,
     /// The number of waiting packets of each session that has any, and its next turn.
@@ -120,7 +121,7 @@ impl Uplink {
                 self.sync_blockers += 1;
                 self.sync_turn = self.sync_turn.max(turn);
             }
-            self.waiting_bytes += bytes;
+            self.waiting_size.add(bytes);
             self.serial += 1;
             self.waiting.insert((turn, self.serial), packet);
             return;
@@ -141,7 +142,7 @@ impl Uplink {
             let bytes = wire_bytes(&packet);
             // The turn always advances, or sessions with one request at a time could starve others.
             self.turn = turn.max(self.turn + bytes.div_ceil(self.sessions.len()) as u64);
-            self.waiting_bytes -= bytes;
+            self.waiting_size.remove(bytes);
             self.sync_blockers -= usize::from(blocks_syncs(&packet));
             if let Entry::Occupied(mut session) = self.sessions.entry(session_of(&packet)) {
                 session.get_mut().0 -= 1;
@@ -153,9 +154,9 @@ impl Uplink {
         }
     }
 
-    /// The bytes of the waiting packets.
+    /// The bytes of the waiting packets that count against [`Self::capacity`].
     pub fn waiting_bytes(&self) -> usize {
-        self.waiting_bytes
+        self.waiting_size.counted()
     }
 
     /// An observer master disconnects an observer that forwards a request while more than this many

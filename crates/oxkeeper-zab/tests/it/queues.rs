@@ -234,3 +234,25 @@ fn outputs_of_a_role_that_ended_are_not_made() {
         "logged, so it counts in the next vote"
     );
 }
+
+/// The leader has a higher `jute.maxbuffer`.
+#[test]
+fn one_proposal_of_any_size_passes_a_learners_queues() {
+    let large = |counter| {
+        let zxid = Zxid::new(2, counter);
+        let payload = common::payload(zxid, &"x".repeat(3 << 20));
+        Input::FromLeader(Packet::with(PacketKind::Proposal, zxid, payload))
+    };
+    let mut server = serving_follower();
+    server.proposes(2, 1);
+    server.input(large(2));
+    server.proposes(2, 3);
+    server.input(Input::Flushed(Zxid::new(2, 3)));
+    for counter in 1..=3 {
+        server.leader_says(PacketKind::Commit, Zxid::new(2, counter));
+    }
+    server.input(large(4));
+    assert!(server.zab.serving(), "{:?}", server.zab.last_loss());
+    server.input(large(5));
+    assert!(matches!(server.zab.last_loss(), Some(Lost::DiskTooSlow { .. })));
+}
