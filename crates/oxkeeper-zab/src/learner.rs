@@ -26,7 +26,7 @@ use crate::election::Vote;
 use crate::error::{Lost, Misbehaved};
 use crate::failover::Silence;
 use crate::observer_master::ObserverMaster;
-use crate::queue::ProposalQueue;
+use crate::queue::{ProposalQueue, QueueSize};
 use crate::uplink::Uplink;
 use crate::{Output, PortRequest};
 
@@ -106,7 +106,7 @@ pub struct Learner {
     last_seen: Zxid,
     /// Packets that arrived while the log was being truncated.
     buffered: VecDeque<Packet>,
-    buffered_bytes: usize,
+    buffered_size: QueueSize,
     heard_ms: u64,
     limit_ms: u64,
     /// When this learner may next tell its leader that the history is still arriving.
@@ -318,7 +318,9 @@ impl Learner {
         if Uplink::capacity(core) < bytes / 2 {
             return Err(Lost::TooMuchQueued { leader: self.leader, bytes });
         }
-        let bytes = self.queued_bytes();
+        let bytes = self.unlogged.counted_bytes()
+            + self.pending.counted_bytes()
+            + self.buffered_size.counted();
         if bytes <= core.queue_capacity() {
             return Ok(());
         }
@@ -331,13 +333,13 @@ impl Learner {
 
     /// The bytes that wait for a commit, for NEWLEADER or for a truncation.
     pub fn queued_bytes(&self) -> usize {
-        self.unlogged.bytes() + self.pending.bytes() + self.buffered_bytes
+        self.unlogged.bytes() + self.pending.bytes() + self.buffered_size.total()
     }
 
     /// Keeps a packet until the log is truncated. A ping only restarts the timeout, and is dropped.
     fn buffer(&mut self, packet: Packet) {
         if packet.known_kind() != Some(PacketKind::Ping) {
-            self.buffered_bytes += packet.data.as_ref().map_or(0, Bytes::len) + 100;
+            self.buffered_size.add(packet.data.as_ref().map_or(0, Bytes::len) + 100);
             self.buffered.push_back(packet);
         }
     }

@@ -11,6 +11,7 @@ use oxkeeper_proto::{Epoch, ServerId, Zxid};
 use super::{Learner, Step, SyncKind, unexpected};
 use crate::core::Core;
 use crate::error::Misbehaved;
+use crate::queue::QueueSize;
 use crate::{DiskRequest, HistoryRelation, Output, Proposal};
 
 impl Learner {
@@ -107,7 +108,7 @@ impl Learner {
             }
             self.last_seen = core.marks.applied();
             self.step = Step::Synchronizing { epoch, memory: false };
-            self.buffered_bytes = 0;
+            self.buffered_size = QueueSize::default();
             for packet in std::mem::take(&mut self.buffered) {
                 self.on_packet(core, packet, out)?;
             }
