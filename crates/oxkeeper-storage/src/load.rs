@@ -410,14 +410,9 @@ fn newest_snapshot<D: Disk, T: Database>(
     Ok(None)
 }
 
-/// Returns true for a damaged snapshot, and false for an I/O error or an exceeded length limit.
+/// Returns true for a damaged snapshot, and false for an I/O error.
 fn is_damage(error: &StorageError) -> bool {
-    match error {
-        StorageError::Snapshot { problem, .. } => {
-            !matches!(problem, SnapshotProblem::TooLong { .. })
-        }
-        _ => false,
-    }
+    matches!(error, StorageError::Snapshot { .. })
 }
 
 fn try_snapshot<D: Disk, T: Database>(

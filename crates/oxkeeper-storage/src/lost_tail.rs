@@ -252,7 +252,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
             .unfinished()
             .iter()
             .any(|unfinished| unfinished.newest && unfinished.end == EndOfLog::Torn);
-        sync_tail(self.disk, name, *end, torn || torn_record, self.options.record_limit)
+        sync_tail(self.disk, name, *end, torn || torn_record, self.reader.last_len())
     }
 
     fn remove_empty_newest(&self, warnings: &mut Vec<String>) -> Result<(), StorageError> {

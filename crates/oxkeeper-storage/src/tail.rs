@@ -77,14 +77,16 @@ fn next_intact<F: DiskFile>(
         log.position += skipped as u64;
         let Some(len) = candidate else { continue };
         let size = len + RECORD_OVERHEAD;
-        if log.have(size)? >= size {
-            let record = &log.ahead()[..size];
-            if let Some(zxid) = intact_zxid(record, budget)
-                && after < zxid
-                && is_near(last, zxid, log.position - end)
-            {
-                return Ok(Some((zxid, len)));
-            }
+        // Much ordinary data looks like the length of a long record, so the cheap checks come
+        // before the record is buffered and its checksum is computed.
+        if let Ok(zxid) = payload_zxid(&log.ahead()[RECORD_HEAD..])
+            && after < zxid
+            && is_near(last, zxid, log.position - end)
+            && log.end_byte(len)? == Some(RECORD_END)
+            && log.have(size)? >= size
+            && has_valid_checksum(&log.ahead()[..size], budget)
+        {
+            return Ok(Some((zxid, len)));
         }
         if *budget == 0 {
             return Ok(None);
@@ -125,17 +127,14 @@ fn leading_zeros(bytes: &[u8]) -> usize {
     blocks * BLOCK.len() + rest.iter().take_while(|byte| **byte == 0).count()
 }
 
-/// Returns the record's zxid if its end byte and checksum are valid.
-fn intact_zxid(record: &[u8], budget: &mut usize) -> Option<Zxid> {
+/// Whether the record's checksum is valid. If not, its payload is deducted from `budget`.
+fn has_valid_checksum(record: &[u8], budget: &mut usize) -> bool {
     let payload = &record[RECORD_HEAD..record.len() - 1];
-    if record.last() != Some(&RECORD_END) {
-        return None;
-    }
-    if be_u64(record) != u64::from(simd_adler32::adler32(&payload)) {
+    let is_valid = be_u64(record) == u64::from(simd_adler32::adler32(&payload));
+    if !is_valid {
         *budget = budget.saturating_sub(payload.len());
-        return None;
     }
-    payload_zxid(payload).ok()
+    is_valid
 }
 
 /// Whether `distance` bytes could have held all transactions between `last` and `zxid`.
