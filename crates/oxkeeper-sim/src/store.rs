@@ -142,7 +142,7 @@ impl Cluster {
             log: LogOptions {
                 preallocate_kib: self.plan.disk.preallocate_kib,
                 force_sync: self.plan.disk.force_sync,
-                record_limit: self.plan.features.max_txn_bytes,
+                record_limit: oxkeeper_storage::MAX_RECORD_BYTES,
             },
             roll: RollSettings {
                 snap_count: self.plan.snap_count,
@@ -160,7 +160,7 @@ impl Cluster {
             },
             load: LoadSettings {
                 options: LoadOptions {
-                    record_limit: self.plan.features.max_txn_bytes,
+                    record_limit: oxkeeper_storage::MAX_RECORD_BYTES,
                     recent: self.plan.commit_log_count,
                     on_lost_tail: match self.plan.shape.is_standalone() {
                         true => OnLostTail::Refuse,
