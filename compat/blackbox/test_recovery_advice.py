@@ -213,9 +213,9 @@ def test_a_log_without_a_snapshot_is_trusted_as_the_error_says(tmp_path, clients
     assert served_for_good(server, clients) == FIRST_LOG
 
 
-def test_a_long_record_is_read_with_the_limit_that_the_error_names(tmp_path, clients):
+def test_a_long_record_is_read_after_the_limit_was_lowered(tmp_path, clients):
     server = filled(tmp_path, clients, data=b"x" * 2_200_000, flags=["-Djute.maxbuffer=3000000"])
-    start_with(server, flag(refusal(server.start())))
+    server.start()
     assert served(server, clients) == FIRST_LOG
 
 

@@ -267,9 +267,15 @@ impl ServerConfig {
         self.quorum.as_ref().map_or(0, |quorum| quorum.me)
     }
 
-    /// Longest string or buffer accepted from a peer or the disk, in bytes.
+    /// Longest transaction that this server prepares as a leader or standalone server, in bytes.
     pub fn max_record(&self) -> usize {
         self.clients.max_buffer.saturating_add(self.clients.extra_size)
+    }
+
+    /// Longest transaction, string or buffer accepted from a member or the disk, in bytes. It is
+    /// far above [`Self::max_record`], because the writer may have had a higher `jute.maxbuffer`.
+    pub fn read_limit(&self) -> usize {
+        self.max_record().max(oxkeeper_storage::MAX_RECORD_BYTES)
     }
 }
 

@@ -37,18 +37,15 @@ pub enum LogProblem {
     Length {
         /// The length field.
         found: i32,
-        /// The maximum length, which follows from `jute.maxbuffer`.
+        /// The maximum length.
         limit: usize,
     },
     /// An intact record is longer than this server accepts.
-    #[error(
-        "an intact record of {len} bytes exceeds the limit of {limit} bytes that follows from \
-         jute.maxbuffer on this server"
-    )]
+    #[error("an intact record of {len} bytes exceeds this server's limit of {limit} bytes")]
     TooLong {
         /// The length of the payload.
         len: usize,
-        /// The maximum length, which follows from `jute.maxbuffer`.
+        /// The maximum length. Only a very high `jute.maxbuffer` raises it.
         limit: usize,
     },
     /// The record is complete, but its payload does not match its checksum.
@@ -140,17 +137,6 @@ pub enum SnapshotProblem {
     /// The body does not decode.
     #[error("the contents cannot be decoded: {0}")]
     Body(DecodeError),
-    /// The file is intact, but a path or value is longer than this server accepts.
-    #[error(
-        "a path or value of {len} bytes exceeds the limit of {limit} bytes that follows from \
-         jute.maxbuffer on this server. {}", raise_the_limit(*.len)
-    )]
-    TooLong {
-        /// The length of the path or value.
-        len: usize,
-        /// The maximum length, which follows from `jute.maxbuffer`.
-        limit: usize,
-    },
     /// The database refused the snapshot after reading all of it.
     #[error("{0}")]
     State(String),

@@ -107,6 +107,7 @@ pub use snapshot_writer::{CompleteSnapshot, Sections, SnapshotWriter};
 pub use tail::{StrandedRecords, find_stranded};
 pub use truncation::Truncated;
 
-/// Maximum length of a transaction, string or buffer, in bytes, for readers that do not know the
-/// server's `jute.maxbuffer`. It is far above any usual setting, and a reader may buffer this much.
+/// Maximum length of a transaction, string or buffer, in bytes, that servers and tools read
+/// whatever `jute.maxbuffer` is. It is far above any usual setting, and a reader may buffer this
+/// much.
 pub const MAX_RECORD_BYTES: usize = 256 << 20;

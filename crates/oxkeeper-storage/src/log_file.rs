@@ -207,6 +207,9 @@ impl<F: DiskFile> LogFile<F> {
 
     /// Buffers and verifies the record at the current position, and returns its payload's length.
     fn find_record(&mut self) -> Result<Result<usize, EndOfLog>, StorageError> {
+        if let Some(end) = self.unfinished_long_record()? {
+            return Ok(Err(end));
+        }
         let len = match self.find_payload()? {
             Ok(len) if self.ahead().len() < len + RECORD_OVERHEAD => {
                 return Ok(Err(EndOfLog::Truncated));
@@ -227,6 +230,34 @@ impl<F: DiskFile> LogFile<F> {
             return Ok(Err(EndOfLog::Torn));
         }
         Err(self.problem(LogProblem::Checksum { stored, computed }))
+    }
+
+    /// If the record at the current position is long and lacks its end byte, says how it ends.
+    /// A damaged length field must not make a server buffer hundreds of MiB.
+    fn unfinished_long_record(&mut self) -> Result<Option<EndOfLog>, StorageError> {
+        if self.have(RECORD_HEAD)? < RECORD_HEAD {
+            return Ok(None);
+        }
+        let len = be_u32(&self.ahead()[8..]) as usize;
+        if len <= CHUNK || self.limit.min(i32::MAX as usize) < len {
+            return Ok(None);
+        }
+        Ok(match self.end_byte(len)? {
+            None => Some(EndOfLog::Truncated),
+            Some(RECORD_END) => None,
+            Some(_) => Some(EndOfLog::NoEndByte),
+        })
+    }
+
+    /// Returns the byte that follows a payload of `len` bytes in the record at the current
+    /// position, without buffering that payload. `None` if the file ends before it.
+    pub(crate) fn end_byte(&self, len: usize) -> Result<Option<u8>, StorageError> {
+        if let Some(buffered) = self.ahead().get(RECORD_HEAD + len) {
+            return Ok(Some(*buffered));
+        }
+        let mut end = [0];
+        let read = self.file.read_at(&mut end, self.position + (RECORD_HEAD + len) as u64)?;
+        Ok((read == 1).then_some(end[0]))
     }
 
     /// Buffers the record at the current position, and returns its payload's length. The end byte
@@ -262,8 +293,7 @@ impl<F: DiskFile> LogFile<F> {
         let garbage = LogProblem::Length { found, limit };
         let Ok(len) = usize::try_from(found) else { return Ok(garbage) };
         let start = self.position + RECORD_HEAD as u64;
-        let mut end = [0];
-        if self.file.read_at(&mut end, start + len as u64)? < 1 || end != [RECORD_END] {
+        if self.end_byte(len)? != Some(RECORD_END) {
             return Ok(garbage);
         }
         let (mut adler, mut done) = (simd_adler32::Adler32::new(), 0);
@@ -307,7 +337,9 @@ impl<F: DiskFile> LogFile<F> {
     /// Returns true if the file's nonzero data ends within one maximum batch of the current record.
     /// The record may then belong to the last batch, which a crash can leave partly written.
     fn near_the_end(&self, len: usize) -> Result<bool, StorageError> {
-        let mut offset = self.position + (len + RECORD_OVERHEAD + BATCH_LIMIT + self.limit) as u64;
+        // A longer record is a batch of its own, so a high limit must not widen this distance.
+        let batch = BATCH_LIMIT + self.limit.min(DEFAULT_RECORD_LIMIT);
+        let mut offset = self.position + (len + RECORD_OVERHEAD + batch) as u64;
         let mut chunk = vec![0; CHUNK];
         loop {
             let read = self.file.read_at(&mut chunk, offset)?;

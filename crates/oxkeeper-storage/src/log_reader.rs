@@ -67,6 +67,8 @@ pub struct LogReader<D: Disk> {
     current: Option<Current<D::File>>,
     /// The highest zxid read.
     reached: Option<Zxid>,
+    /// The payload length of the last record read.
+    last_len: usize,
     /// Name of the last file that was read to its end, and where its records end.
     ended: Option<(String, u64)>,
     unfinished: Vec<Unfinished>,
@@ -102,6 +104,7 @@ impl<D: Disk> LogReader<D> {
             left,
             current: None,
             reached: None,
+            last_len: 0,
             ended: None,
             unfinished: Vec::new(),
             empty_newest,
@@ -129,6 +132,7 @@ impl<D: Disk> LogReader<D> {
     pub fn next_record(&mut self) -> Result<Option<LogRecord<'_>>, StorageError> {
         loop {
             let Some((offset, len)) = self.advance()? else { return Ok(None) };
+            self.last_len = len;
             // `advance` returns a position instead of the payload, because the borrow checker
             // cannot see that a skipped record is no longer borrowed.
             let Some(current) = &mut self.current else { return Ok(None) };
@@ -191,6 +195,11 @@ impl<D: Disk> LogReader<D> {
         self.ended.as_ref().filter(|_| self.left.is_empty() && self.current.is_none())
     }
 
+    /// Returns the payload length of the last record that was read, even if it was skipped.
+    pub(crate) fn last_len(&self) -> usize {
+        self.last_len
+    }
+
     /// Returns the name of the newest log if that file is empty.
     pub fn empty_newest(&self) -> Option<&str> {
         self.empty_newest.as_deref()
@@ -203,7 +212,8 @@ impl<D: Disk> LogReader<D> {
 }
 
 /// Rewrites and syncs the last batch of the newest log, whose records end at `end`. With
-/// `truncate`, it also removes the bytes after `end`, which would stop a later reader.
+/// `truncate`, it also removes the bytes after `end`, which would stop a later reader. `last_len`
+/// is the payload length of the last record, which is the whole batch if it is a long one.
 ///
 /// The batch must be durable before the server votes or leads, but the previous process may not
 /// have synced it. A sync alone is not enough: after a failed sync, the kernel keeps the pages in
@@ -213,13 +223,13 @@ pub(crate) fn sync_tail<D: Disk>(
     name: &str,
     end: u64,
     truncate: bool,
-    record_limit: usize,
+    last_len: usize,
 ) -> Result<(), StorageError> {
     let file = disk.open_for_write(Dir::Logs, name)?;
     if truncate {
         file.set_len(end)?;
     }
-    let unsure = BATCH_LIMIT.saturating_add(record_limit.max(DEFAULT_RECORD_LIMIT)) as u64;
+    let unsure = BATCH_LIMIT.saturating_add(last_len.max(DEFAULT_RECORD_LIMIT)) as u64;
     let start = end.saturating_sub(unsure);
     let mut bytes = vec![0; (end - start) as usize];
     let len = file.read_at(&mut bytes, start)?;

@@ -189,10 +189,7 @@ impl<D: Disk> TxnLog<D> {
         self.check_poison()?;
         if payload.len() > self.options.record_limit {
             let limit = self.options.record_limit;
-            let reason = format!(
-                "its {} bytes exceed the limit of {limit} bytes that follows from jute.maxbuffer",
-                payload.len()
-            );
+            let reason = format!("its {} bytes exceed the limit of {limit} bytes", payload.len());
             return Err(StorageError::BadRecord { zxid, reason });
         }
         match payload_zxid(payload) {

@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 
 use oxkeeper_proto::snapshot::{BodyDecoder, NodeRecord, SnapshotSink};
-use oxkeeper_proto::{Acl, Decode, DecodeError, Reader, Zxid};
+use oxkeeper_proto::{Acl, Decode, Reader, Zxid};
 use simd_adler32::Adler32;
 
 use crate::container::{Compression, Decompressor, GZIP_MAGIC, SNAPPY_MAGIC};
@@ -84,10 +84,7 @@ pub fn read_snapshot<D: Disk>(
     sink: &mut impl SnapshotSink,
     max_len: usize,
 ) -> Result<SnapshotInfo, StorageError> {
-    let mut info = match read_file(disk, name, sink, max_len) {
-        Err(error) => return Err(too_long_or(error, disk, name, max_len)?),
-        Ok(info) => info,
-    };
+    let mut info = read_file(disk, name, sink, max_len)?;
     info.name = name.to_owned();
     info.zxid = names::snapshot_zxid(name).unwrap_or_default();
     Ok(info)
@@ -120,38 +117,6 @@ fn read_file<D: Disk>(
     match decode_ahead(sink, |batcher| read_stream(source, &path, batcher, max_len)) {
         Ok(result) => result,
         Err(mut refused) => read_in_order(disk, name, &mut refused, max_len),
-    }
-}
-
-/// Turns a length error into [`SnapshotProblem::TooLong`] if the file is otherwise intact, which
-/// means that it was written under a higher limit. Returns any other `error` unchanged.
-fn too_long_or<D: Disk>(
-    error: StorageError,
-    disk: &D,
-    name: &str,
-    limit: usize,
-) -> Result<StorageError, StorageError> {
-    let StorageError::Snapshot {
-        file,
-        offset,
-        problem: SnapshotProblem::Body(DecodeError::BadLength { len, .. }),
-    } = &error
-    else {
-        return Ok(error);
-    };
-    let Some(len) =
-        usize::try_from(*len).ok().filter(|len| limit < *len && *len <= MAX_RECORD_BYTES)
-    else {
-        return Ok(error);
-    };
-    match read_file(disk, name, &mut Discard, MAX_RECORD_BYTES) {
-        Ok(_) => {
-            let (file, offset) = (file.clone(), *offset);
-            let problem = SnapshotProblem::TooLong { len, limit };
-            Ok(StorageError::Snapshot { file, offset, problem })
-        }
-        Err(error @ StorageError::Disk(_)) => Err(error),
-        Err(_) => Ok(error),
     }
 }
 

@@ -189,7 +189,7 @@ pub fn state_options(config: &ServerConfig) -> Options {
 /// Returns the settings of the log, of snapshots and of loading.
 pub fn store_settings(config: &ServerConfig, buffers: BufferLimits) -> StoreSettings {
     let storage = &config.storage;
-    let record_limit = config.max_record();
+    let record_limit = config.read_limit();
     let kib = |limit: Option<u64>| limit.and_then(|kib| i64::try_from(kib).ok()).unwrap_or(-1);
     StoreSettings {
         log: LogOptions {
@@ -262,7 +262,7 @@ pub fn peer_config(
         ip_stack: IpStack::of(config),
         access,
         observers: quorum.observers,
-        limits: LinkLimits { max_len: config.max_record(), queue: buffers.queue },
+        limits: LinkLimits { max_len: config.read_limit(), queue: buffers.queue },
         memory,
         init_limit: ticks(quorum.init_limit),
         connect_limit: ticks(quorum.connect_limit),

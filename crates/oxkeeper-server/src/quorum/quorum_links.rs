@@ -43,8 +43,8 @@ pub const APACHE_REFUSED_FOR: Duration = Duration::from_secs(2);
 /// The limits on the memory that one connection can make this server use.
 #[derive(Clone, Copy, Debug)]
 pub struct LinkLimits {
-    /// Longest string or buffer accepted in a packet or snapshot (`jute.maxbuffer` plus
-    /// `jute.maxbuffer.extrasize`), in bytes.
+    /// Longest string or buffer accepted in a packet or snapshot of a peer that has identified
+    /// itself, in bytes.
     pub max_len: usize,
     /// Most bytes that may wait to be written.
     pub queue: usize,

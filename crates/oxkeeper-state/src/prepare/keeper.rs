@@ -19,8 +19,9 @@ use super::size;
 use crate::{OwnerKind, path};
 
 /// A recursive removal never makes a transaction longer than the default limit. While
-/// `jute.maxbuffer` is being raised, a tiny request could otherwise shut out the members that still
-/// have the default. This also bounds the time for which a removal delays other clients.
+/// `jute.maxbuffer` is being raised, a tiny request could otherwise shut out the Apache ZooKeeper
+/// members that still have the default. This also bounds the time for which a removal delays other
+/// clients.
 const MAX_REMOVAL_TXN_BYTES: usize = 2 * DEFAULT_MAX_BUFFER;
 
 impl Attempt<'_> {

@@ -1,10 +1,10 @@
 //! The size of a transaction, counted while it is prepared.
 //!
 //! A transaction can be much longer than its request: `auth` entries expand to one entry per
-//! identity, sequential names gain ten digits, and header and digest are added. The log, learners
-//! and later starts all refuse a payload above one limit, so each operation reserves its bytes
-//! before it changes the overlay. Every string of a znode's snapshot record (path, data, ACL) has
-//! been part of one transaction, so the same limit keeps snapshots readable.
+//! identity, sequential names gain ten digits, and header and digest are added. Apache ZooKeeper
+//! refuses a payload above one limit, as a learner and at a start, so each operation reserves its
+//! bytes before it changes the overlay. Every string of a znode's snapshot record (path, data, ACL)
+//! has been part of one transaction, so the same limit keeps snapshots readable.
 
 use oxkeeper_proto::quorum::ELECTION_FRAME;
 use oxkeeper_proto::txn::CreateMode;

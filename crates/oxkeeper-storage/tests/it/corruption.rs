@@ -4,11 +4,10 @@
 use std::path::Path;
 
 use oxkeeper_proto::Zxid;
-use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
 use oxkeeper_storage::error::LogProblem;
 use oxkeeper_storage::{
-    Compression, Dir, Disk, DiskFile, LoadOptions, MemDisk, OnLostTail, SnapshotWriter,
-    StorageError,
+    Dir, Disk, DiskFile, LoadOptions, MAX_RECORD_BYTES, MemDisk, OnLostTail, StorageError,
+    find_stranded,
 };
 use serde_json::Value;
 
@@ -170,23 +169,34 @@ fn what_is_only_too_long_names_the_limit_that_would_do() {
     put_log(&disk, Zxid(1), &long);
     check(&refusal(&disk), &["log.1, byte 89", "3000001 bytes", "4096", "jute.maxbuffer=1500001"]);
     assert_eq!(load_with(&disk, &options(3_000_002)).unwrap().1.last_zxid, Zxid(2));
+}
 
-    for compression in [Compression::None, Compression::Gzip, Compression::Snappy] {
-        let disk = initialized_disk();
-        let mut body = Vec::new();
-        put_tables(&mut body, [].into_iter(), [].into_iter());
-        for path in ["", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"] {
-            put_node(&mut body, path, Some(b""), -1, &StatPersisted::default());
-        }
-        put_node(&mut body, "/long", Some(&[7; 3_000_001]), -1, &StatPersisted::default());
-        put_nodes_end(&mut body);
-        let mut writer = SnapshotWriter::create(disk.clone(), Zxid(5), compression).unwrap();
-        writer.write(&body).unwrap();
-        let name = writer.finish(&Default::default()).unwrap();
-        // The loader must not fall back to the older snapshot.
-        check(&refusal(&disk), &[&name, "3000001 bytes", "4096", "jute.maxbuffer=1500001"]);
-        assert_eq!(load_with(&disk, &options(3_000_002)).unwrap().1.last_zxid, Zxid(5));
+/// A record of zeros looks like one that a crash has torn, but only near the end of the log.
+#[test]
+fn a_high_limit_does_not_make_damage_far_from_the_end_a_torn_write() {
+    let disk = initialized_disk();
+    let records: Vec<_> = (1..=9).map(|zxid| payload(Zxid(zxid), 1_000_000, 9)).collect();
+    put_log(&disk, Zxid(1), &records);
+    disk.open_for_write(Dir::Logs, "log.1").unwrap().write_at(&[0; 512], 1024).unwrap();
+    let options = LoadOptions { record_limit: MAX_RECORD_BYTES, ..LoadOptions::default() };
+    let error = load_with(&disk, &options).err().unwrap();
+    let StorageError::Log { problem, .. } = &error else { panic!("{error}") };
+    assert!(matches!(problem, LogProblem::Checksum { .. }), "{error}");
+}
+
+/// Each value looks like many records of 8 MiB, which would use up the budget for checksums.
+#[test]
+fn a_high_limit_does_not_hide_the_records_after_damage() {
+    let disk = initialized_disk();
+    let mut decoys = payload(Zxid(1), 6_000, 0x42);
+    for decoy in decoys[64..].as_chunks_mut::<64>().0 {
+        decoy[..12].copy_from_slice(&[0, 0, 0, 0, 1, 1, 1, 1, 0, 0x80, 0, 0]);
     }
+    put_log(&disk, Zxid(1), &[decoys, payload(Zxid(2), 9 << 20, 0x42)]);
+    let log = disk.open_for_write(Dir::Logs, "log.1").unwrap();
+    log.write_at(&[0; 12], 16).unwrap();
+    let found = find_stranded(log, 16, Zxid::ZERO, MAX_RECORD_BYTES).unwrap();
+    assert_eq!(found.map(|it| it.first), Some(Zxid(2)));
 }
 
 #[test]

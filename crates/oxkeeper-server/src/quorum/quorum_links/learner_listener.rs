@@ -34,6 +34,8 @@ use crate::quorum::sockets;
 
 /// Maximum number of connections that have not identified themselves yet.
 const MAX_UNKNOWN: usize = 64;
+/// Longest string or buffer accepted before a connection has identified itself, in bytes.
+const MAX_UNKNOWN_LEN: usize = 64 << 10;
 /// Learners that may be connected at once.
 const MAX_LINKS: usize = 1024;
 /// Attempts to open the port at each of its addresses. The first pauses between them are short,
@@ -419,13 +421,14 @@ async fn introduction(
     };
     let stream = enter.await.map_err(|error| error.to_string())?;
     let (read_half, write_half) = stream.into_split();
-    let mut reader = PacketReader::new(read_half, config.limits.max_len);
+    let mut reader = PacketReader::new(read_half, MAX_UNKNOWN_LEN);
     loop {
         reader.fill().await?;
         let packets = reader.batch(None)?;
         match packets.first().map(|first| (first.kind, first.known_kind())) {
             None => {}
             Some((_, Some(PacketKind::FollowerInfo | PacketKind::ObserverInfo))) => {
+                reader.max_len = config.limits.max_len;
                 return Ok(Introduced { reader, write_half, packets });
             }
             Some((kind, _)) => {

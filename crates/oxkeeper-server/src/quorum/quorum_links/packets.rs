@@ -21,12 +21,16 @@ pub(super) const PROGRESS_EVERY: Duration = Duration::from_millis(100);
 /// The bytes that a packet or snapshot item may have in addition to a string or buffer of full
 /// length.
 const SLACK: usize = 1 << 20;
+/// A buffer that has held more bytes than this is freed after use, so that one large transaction
+/// does not pin its memory for as long as the connection lasts.
+const MAX_KEPT_BYTES: usize = 8 << 20;
 
 /// The incoming side of one connection.
 pub(super) struct PacketReader {
     half: ReadHalf,
     buf: BytesMut,
-    max_len: usize,
+    /// Longest string or buffer that is accepted, in bytes.
+    pub(super) max_len: usize,
     /// Nothing has been decoded yet.
     fresh: bool,
     /// The bytes that were read so far.
@@ -46,11 +50,7 @@ impl PacketReader {
     async fn fill_by(&mut self, room: usize) -> Result<(), String> {
         // Several items of full length cannot be incomplete at once.
         if self.buf.len() > self.max_len.saturating_mul(2).saturating_add(SLACK) {
-            return Err(
-                "a packet exceeds the size limit. Check that jute.maxbuffer is the same on all \
-                 servers"
-                    .to_owned(),
-            );
+            return Err(format!("a packet exceeds the size limit of {} bytes", self.max_len));
         }
         self.buf.reserve(room);
         match self.half.read_buf(&mut self.buf).await {
@@ -68,9 +68,17 @@ impl PacketReader {
         self.check_protocol()?;
         let (packets, used) = Packet::decode_all(&self.buf, self.max_len, last)
             .map_err(|error| format!("it sent an invalid or oversized quorum packet: {error}"))?;
-        self.buf.advance(used);
+        self.consume(used);
         self.fresh &= packets.is_empty();
         Ok(packets)
+    }
+
+    /// Removes decoded bytes from the buffer, and frees the capacity that a large item has needed.
+    fn consume(&mut self, used: usize) {
+        self.buf.advance(used);
+        if MAX_KEPT_BYTES < used {
+            self.buf = BytesMut::from(&self.buf[..]);
+        }
     }
 
     /// Whether the incomplete packet that [`Self::batch`] has left is of this kind.
@@ -136,7 +144,7 @@ impl PacketReader {
             used += len;
             ended = item.give(sink).map_err(wrong)?;
         }
-        self.buf.advance(used);
+        self.consume(used);
         Ok(ended)
     }
 

@@ -57,6 +57,8 @@ struct Counts {
     acls: usize,
     nodes: usize,
     bytes: usize,
+    /// Lets a test count the sinks that exist.
+    _alive: Arc<()>,
 }
 
 impl SnapshotSink for Counts {
@@ -86,7 +88,17 @@ fn link_to_any(
     addresses: Vec<HostPort>,
     met_at: Option<IpAddr>,
 ) -> (LeaderLink, UnboundedReceiver<LeaderEvent<Counts>>) {
-    let config = LeaderLinkConfig {
+    let (sender, inbox) = unbounded_channel();
+    let events = move |event| drop(sender.send(event));
+    let config = link_config(addresses, met_at);
+    (
+        LeaderLink::connect(&Handle::current(), config, Counts::default, Arc::new(drop), events),
+        inbox,
+    )
+}
+
+fn link_config(addresses: Vec<HostPort>, met_at: Option<IpAddr>) -> LeaderLinkConfig {
+    LeaderLinkConfig {
         heartbeats: Default::default(),
         access: Default::default(),
         addresses,
@@ -95,10 +107,7 @@ fn link_to_any(
         refused_for: super::REFUSED_FOR,
         limits: LIMITS,
         memory: Arc::default(),
-    };
-    let (sender, inbox) = unbounded_channel();
-    let events = move |event| drop(sender.send(event));
-    (LeaderLink::connect(&Handle::current(), config, Counts::default, events), inbox)
+    }
 }
 
 async fn next<T>(inbox: &mut UnboundedReceiver<T>) -> T {
@@ -511,4 +520,57 @@ async fn a_transfer_makes_progress_only_while_the_learner_reads_it() {
     assert_eq!(last_report().await, Some((DIFF_BYTES, true)));
     listener.send(id, ping(2));
     assert_eq!(last_report().await, None, "neither is a ping after its end");
+}
+
+#[tokio::test]
+async fn only_a_connection_that_has_identified_itself_may_send_large_packets() {
+    let mut config = listener_config(21381);
+    config.first_packet_timeout = Duration::from_secs(60);
+    let (_listener, mut leader) = listen(config).await;
+    let large = |kind| Packet::with(kind, Zxid(0), vec![0; 500_000]).to_bytes();
+    let mut unknown = TcpStream::connect("127.0.0.1:21381").await.unwrap();
+    unknown.write_all(&large(PacketKind::FollowerInfo)[..100]).await.unwrap();
+    assert!(ends(&mut unknown).await);
+
+    let mut learner = TcpStream::connect("127.0.0.1:21381").await.unwrap();
+    learner.write_all(&introduction()).await.unwrap();
+    connected(&mut leader).await;
+    next(&mut leader).await;
+    learner.write_all(&large(PacketKind::Ack)).await.unwrap();
+    let event = next(&mut leader).await;
+    assert!(matches!(event, LearnerEvent::Packets { packets, .. } if packets[0].data.is_some()));
+}
+
+#[tokio::test]
+async fn a_new_tree_is_begun_after_the_old_one_is_freed_and_is_freed_before_a_close_returns() {
+    let leader = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let config = link_config(vec![at(leader.local_addr().unwrap().port())], None);
+    let ((sender, mut learner), (ask, mut replica)) = (unbounded_channel(), unbounded_channel());
+    let alive = Arc::new(());
+    let token = Arc::downgrade(&alive);
+    let link = LeaderLink::connect(
+        &Handle::current(),
+        config,
+        move || Counts { _alive: token.upgrade().unwrap(), ..Counts::default() },
+        Arc::new(move |step| drop(ask.send(step))),
+        move |event| drop(sender.send(event)),
+    );
+    let trees = || Arc::strong_count(&alive) - 1;
+    let (mut stream, _) = leader.accept().await.unwrap();
+    next(&mut learner).await;
+    let snap = Packet::bare(PacketKind::Snap, Zxid(70)).to_bytes();
+    stream.write_all(&[snap, body(100).0.remove(0)].concat()).await.unwrap();
+    assert_eq!(zxids(&mut learner, 1).await, [70]);
+    let step = next(&mut replica).await;
+    for _ in 0..2 {
+        assert!(matches!(next(&mut learner).await, LeaderEvent::SnapshotProgress));
+    }
+    assert_eq!(trees(), 0, "the replica is still freeing the old tree");
+
+    drop(step);
+    drop(stream);
+    while !matches!(next(&mut learner).await, LeaderEvent::Closed { .. }) {}
+    assert_eq!(trees(), 1);
+    link.close();
+    assert_eq!(trees(), 0);
 }

@@ -167,7 +167,7 @@ async fn next_piece(body: &mut Body) -> Result<Option<Bytes>, String> {
 async fn read(running: &Running, body: &mut Body) -> Result<Backup, String> {
     let (pieces, taken) = mpsc::channel::<Bytes>(2);
     let config = running.inspector.config();
-    let (options, limit) = (crate::driver::settings::state_options(config), config.max_record());
+    let (options, limit) = (crate::driver::settings::state_options(config), config.read_limit());
     let build = tokio::task::spawn_blocking(move || {
         let mut loader = StateLoader::new(crate::base::random::random(), options);
         let upload = Upload { taken, piece: Bytes::new() };
