@@ -176,12 +176,13 @@ def test_new_servers_that_have_only_had_sessions_count_as_empty(site):
 
 
 @pytest.mark.slow
-def test_the_writes_of_a_member_that_ran_standalone_are_kept_and_reported(site):
+def test_the_writes_of_a_member_that_ran_standalone_are_kept_and_reported(site, monkeypatch):
     site.form(site[:])
     write(site[0], "/early")
     site.wait_for_data(["/early"])
     for server in site:
         server.stop()
+    monkeypatch.setenv("OXKEEPER_ALLOW_STANDALONE", "yes")
     run_alone(site[0], "oxkeeper", 0)
     site.form(site[1:])
     site.form(site[:1])
