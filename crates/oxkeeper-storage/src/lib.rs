@@ -7,7 +7,7 @@
 //! | module | purpose | `docs/spec/storage-formats.md` |
 //! |---|---|---|
 //! | [`disk`], [`real_disk`], `mem_disk` | files and directories | 1 |
-//! | [`names`] | file names | 1 |
+//! | [`names`], [`listing`] | file names; which files are logs and snapshots | 1 |
 //! | [`log_writer`], [`preallocation`], [`roll`] | appending, syncing, rolling | 2, 5 |
 //! | [`log_writer`], `closed_directory` | publishing snapshots and epochs; deleted files | 10.14 |
 //! | [`log_file`], [`log_reader`], `log_batch` | reading logs | 4 |
@@ -55,6 +55,7 @@ pub mod epochs;
 pub mod error;
 pub mod identity;
 mod installation;
+pub mod listing;
 pub mod load;
 mod log_batch;
 pub mod log_file;
@@ -109,6 +110,7 @@ pub use snapshot_writer::{CompleteSnapshot, Sections, SnapshotWriter};
 pub use tail::{StrandedRecords, find_stranded};
 pub use truncation::Truncated;
 
-/// Maximum length of a transaction, string or buffer, in bytes, for readers that do not know the
-/// server's `jute.maxbuffer`. It is far above any usual setting, and a reader may buffer this much.
+/// Maximum length of a transaction, string or buffer, in bytes, that servers and tools read
+/// whatever `jute.maxbuffer` is. It is far above any usual setting, and a reader may buffer this
+/// much.
 pub const MAX_RECORD_BYTES: usize = 256 << 20;

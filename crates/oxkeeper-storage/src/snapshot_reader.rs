@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 
 use oxkeeper_proto::snapshot::{BodyDecoder, NodeRecord, SnapshotSink};
-use oxkeeper_proto::{Acl, Decode, DecodeError, Reader, Zxid};
+use oxkeeper_proto::{Acl, Decode, Reader, Zxid};
 use simd_adler32::Adler32;
 
 use crate::container::{Compression, Decompressor, GZIP_MAGIC, SNAPPY_MAGIC};
@@ -11,7 +11,7 @@ use crate::decoded_ahead::decode_ahead;
 use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small};
 use crate::error::{SnapshotProblem, StorageError};
 use crate::snapshot_writer::HEADER;
-use crate::{MAX_RECORD_BYTES, names};
+use crate::{listing, names};
 
 /// How much is read and decoded at once, in bytes.
 const CHUNK: usize = 1 << 20;
@@ -45,12 +45,7 @@ pub struct SnapshotInfo {
 
 /// The snapshots of a directory, newest first.
 pub fn snapshot_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageError> {
-    let mut files: Vec<(Zxid, String)> = disk
-        .list(Dir::Snapshots)?
-        .into_iter()
-        .filter_map(|name| names::snapshot_zxid(&name).map(|zxid| (zxid, name)))
-        .collect();
-    files.sort();
+    let mut files = listing::list(disk, Dir::Snapshots)?;
     files.reverse();
     Ok(files)
 }
@@ -89,10 +84,7 @@ pub fn read_snapshot<D: Disk>(
     sink: &mut impl SnapshotSink,
     max_len: usize,
 ) -> Result<SnapshotInfo, StorageError> {
-    let mut info = match read_file(disk, name, sink, max_len) {
-        Err(error) => return Err(too_long_or(error, disk, name, max_len)?),
-        Ok(info) => info,
-    };
+    let mut info = read_file(disk, name, sink, max_len)?;
     info.name = name.to_owned();
     info.zxid = names::snapshot_zxid(name).unwrap_or_default();
     Ok(info)
@@ -125,38 +117,6 @@ fn read_file<D: Disk>(
     match decode_ahead(sink, |batcher| read_stream(source, &path, batcher, max_len)) {
         Ok(result) => result,
         Err(mut refused) => read_in_order(disk, name, &mut refused, max_len),
-    }
-}
-
-/// Turns a length error into [`SnapshotProblem::TooLong`] if the file is otherwise intact, which
-/// means that it was written under a higher limit. Returns any other `error` unchanged.
-fn too_long_or<D: Disk>(
-    error: StorageError,
-    disk: &D,
-    name: &str,
-    limit: usize,
-) -> Result<StorageError, StorageError> {
-    let StorageError::Snapshot {
-        file,
-        offset,
-        problem: SnapshotProblem::Body(DecodeError::BadLength { len, .. }),
-    } = &error
-    else {
-        return Ok(error);
-    };
-    let Some(len) =
-        usize::try_from(*len).ok().filter(|len| limit < *len && *len <= MAX_RECORD_BYTES)
-    else {
-        return Ok(error);
-    };
-    match read_file(disk, name, &mut Discard, MAX_RECORD_BYTES) {
-        Ok(_) => {
-            let (file, offset) = (file.clone(), *offset);
-            let problem = SnapshotProblem::TooLong { len, limit };
-            Ok(StorageError::Snapshot { file, offset, problem })
-        }
-        Err(error @ StorageError::Disk(_)) => Err(error),
-        Err(_) => Ok(error),
     }
 }
 
@@ -196,9 +156,9 @@ pub fn read_stream(
 }
 
 /// Reads a file front to back.
-struct FileSource<F> {
-    file: F,
-    offset: u64,
+pub(crate) struct FileSource<F> {
+    pub file: F,
+    pub offset: u64,
 }
 
 impl<F: DiskFile> Read for FileSource<F> {

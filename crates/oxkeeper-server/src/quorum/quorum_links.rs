@@ -17,6 +17,7 @@ use std::time::Duration;
 
 mod leader_link;
 mod learner_listener;
+mod new_tree;
 mod packets;
 mod received;
 #[cfg(test)]
@@ -25,6 +26,7 @@ mod tests;
 pub use crate::quorum::outbox::SnapshotSource;
 pub use leader_link::{LeaderEvent, LeaderLink, LeaderLinkConfig};
 pub use learner_listener::{LearnerConnection, LearnerEvent, LearnerListener, ListenerConfig};
+pub use new_tree::AfterStep;
 
 /// One connection accepted on this server's quorum port, as `oxkeeper_zab::LinkId`. Increasing,
 /// never reused while the server runs.
@@ -41,8 +43,8 @@ pub const APACHE_REFUSED_FOR: Duration = Duration::from_secs(2);
 /// The limits on the memory that one connection can make this server use.
 #[derive(Clone, Copy, Debug)]
 pub struct LinkLimits {
-    /// Longest string or buffer accepted in a packet or snapshot (`jute.maxbuffer` plus
-    /// `jute.maxbuffer.extrasize`), in bytes.
+    /// Longest string or buffer accepted in a packet or snapshot of a peer that has identified
+    /// itself, in bytes.
     pub max_len: usize,
     /// Most bytes that may wait to be written.
     pub queue: usize,

@@ -7,9 +7,9 @@ use oxkeeper_proto::Reader;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::snapshot::{BodyDecoder, SNAP_SIGNATURE, SnapshotSink};
 use tokio::io::AsyncReadExt;
-use tokio::runtime::Handle;
 use tokio::time::Instant;
 
+use super::new_tree::NewTree;
 use crate::net::stream::ReadHalf;
 
 /// The buffer capacity that is reserved for one read of packets, in bytes.
@@ -17,16 +17,20 @@ const PACKET_READ: usize = 64 << 10;
 /// The buffer capacity that is reserved for one read of a snapshot stream, in bytes.
 const SNAPSHOT_READ: usize = 1 << 20;
 /// Least time between two reports of progress of a snapshot.
-const PROGRESS_EVERY: Duration = Duration::from_millis(100);
+pub(super) const PROGRESS_EVERY: Duration = Duration::from_millis(100);
 /// The bytes that a packet or snapshot item may have in addition to a string or buffer of full
 /// length.
 const SLACK: usize = 1 << 20;
+/// A buffer that has held more bytes than this is freed after use, so that one large transaction
+/// does not pin its memory for as long as the connection lasts.
+const MAX_KEPT_BYTES: usize = 8 << 20;
 
 /// The incoming side of one connection.
 pub(super) struct PacketReader {
     half: ReadHalf,
     buf: BytesMut,
-    max_len: usize,
+    /// Longest string or buffer that is accepted, in bytes.
+    pub(super) max_len: usize,
     /// Nothing has been decoded yet.
     fresh: bool,
     /// The bytes that were read so far.
@@ -46,11 +50,7 @@ impl PacketReader {
     async fn fill_by(&mut self, room: usize) -> Result<(), String> {
         // Several items of full length cannot be incomplete at once.
         if self.buf.len() > self.max_len.saturating_mul(2).saturating_add(SLACK) {
-            return Err(
-                "a packet exceeds the size limit. Check that jute.maxbuffer is the same on all \
-                 servers"
-                    .to_owned(),
-            );
+            return Err(format!("a packet exceeds the size limit of {} bytes", self.max_len));
         }
         self.buf.reserve(room);
         match self.half.read_buf(&mut self.buf).await {
@@ -68,9 +68,17 @@ impl PacketReader {
         self.check_protocol()?;
         let (packets, used) = Packet::decode_all(&self.buf, self.max_len, last)
             .map_err(|error| format!("it sent an invalid or oversized quorum packet: {error}"))?;
-        self.buf.advance(used);
+        self.consume(used);
         self.fresh &= packets.is_empty();
         Ok(packets)
+    }
+
+    /// Removes decoded bytes from the buffer, and frees the capacity that a large item has needed.
+    fn consume(&mut self, used: usize) {
+        self.buf.advance(used);
+        if MAX_KEPT_BYTES < used {
+            self.buf = BytesMut::from(&self.buf[..]);
+        }
     }
 
     /// Whether the incomplete packet that [`Self::batch`] has left is of this kind.
@@ -99,21 +107,17 @@ impl PacketReader {
         }
     }
 
-    /// Reads the stream after a SNAP packet into `sink`. Now and then, `progress` gets the
-    /// bytes that the connection has brought.
-    pub(super) async fn snapshot<S: SnapshotSink + Send + 'static>(
+    /// Reads the stream after a SNAP packet into `tree`, and takes the result out of it. Now and
+    /// then, `progress` gets the bytes that the connection has brought.
+    pub(super) async fn snapshot<S: SnapshotSink>(
         &mut self,
-        sink: S,
+        tree: &NewTree<S>,
         mut progress: impl FnMut(u64),
     ) -> Result<S, String> {
+        const CLOSED: &str = "this server closed the connection";
         let mut body = BodyDecoder::new(self.max_len);
-        let mut sink = Discarded(Some(sink));
         let mut told = Instant::now();
-        loop {
-            let Some(into) = &mut sink.0 else { unreachable!("taken only at the end") };
-            if self.decode_body(&mut body, into)? {
-                break;
-            }
+        while !tree.fill(|sink| self.decode_body(&mut body, sink)).ok_or(CLOSED)?? {
             if told.elapsed() >= PROGRESS_EVERY {
                 told = Instant::now();
                 progress(self.total);
@@ -121,10 +125,7 @@ impl PacketReader {
             self.fill_by(SNAPSHOT_READ).await?;
         }
         self.signature().await?;
-        match sink.0.take() {
-            Some(sink) => Ok(sink),
-            None => unreachable!("taken only here"),
-        }
+        Ok(tree.take().ok_or(CLOSED)?)
     }
 
     /// Decodes what has arrived; true at the end of the body.
@@ -143,7 +144,7 @@ impl PacketReader {
             used += len;
             ended = item.give(sink).map_err(wrong)?;
         }
-        self.buf.advance(used);
+        self.consume(used);
         Ok(ended)
     }
 
@@ -163,19 +164,5 @@ impl PacketReader {
         }
         self.buf.advance(LEN);
         Ok(())
-    }
-}
-
-/// A half-read snapshot can hold millions of nodes: if it is given up, a blocking thread frees it.
-struct Discarded<S: Send + 'static>(Option<S>);
-
-impl<S: Send + 'static> Drop for Discarded<S> {
-    fn drop(&mut self) {
-        if let (Some(sink), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
-            runtime.spawn_blocking(move || {
-                drop(sink);
-                oxkeeper_host::heap::give_back_free_memory();
-            });
-        }
     }
 }
