@@ -155,7 +155,7 @@ def test_a_lost_end_of_the_log_is_accepted_as_the_error_says(tmp_path, clients):
     newest = logs(server.data)[1]
     newest.write_bytes(b"ZKLG")
     short = refusal(server.start())
-    assert "move it away" in short
+    assert "move the file away" in short
     newest.rename(tmp_path / "away")
     assert flag(refusal(server.start())) == flag(short)
     start_with(server, flag(short))
@@ -177,14 +177,14 @@ def test_the_log_tools_report_a_truncated_newest_log(tmp_path, clients, extra):
 def test_files_that_are_put_back_start_the_server(tmp_path, clients):
     server = filled(tmp_path, clients, starts=2)
     snapshot = server.data / "version-2/snapshot.0"
-    advised = ["put the missing file back", "put it back", "Put it back"]
+    advised = ["put the missing file back", "put it back", "put it back"]
     for file, advice in zip([*logs(server.data), snapshot], advised, strict=True):
         file.rename(tmp_path / "away")
         assert advice in refusal(server.start())
         (tmp_path / "away").rename(file)
     whole = snapshot.read_bytes()
     snapshot.write_bytes(whole[:30] + b"XXXX" + whole[34:])
-    assert "Restore one" in refusal(server.start())
+    assert "restore one" in refusal(server.start())
     snapshot.write_bytes(whole)
     assert len(served(server.start(), clients)) == 8
 
@@ -198,7 +198,7 @@ def test_a_snapshot_that_no_log_makes_up_for_is_restored_as_the_error_says(tmp_p
             snapshot.unlink()
     backup = newest.read_bytes()
     newest.write_bytes(backup[:30])
-    assert "Restore that file from a backup" in refusal(server.start())
+    assert "restore that file from a backup" in refusal(server.start())
     newest.write_bytes(backup)
     assert len(served(server.start(), clients)) == 8
 

@@ -192,7 +192,8 @@ fn why_deserted(
     config: Option<&EnsembleConfig>,
     servers: &[Server],
 ) -> Option<String> {
-    let ahead = newer_than(leader, servers.iter().filter(|server| server.is_working()));
+    let is_ahead = |it: &&Server| leader.epoch().is_some() && leader.epoch() < it.epoch();
+    let ahead = Vec::from_iter(servers.iter().filter(|it| it.is_working()).filter(is_ahead));
     if !ahead.is_empty() {
         return Some(format!("a newer epoch has begun on {}", name_list(&ahead)));
     }
@@ -201,10 +202,6 @@ fn why_deserted(
     let is_joining = servers.iter().any(is_synchronizing);
     (!is_joining && !config?.is_quorum(|id| !idle.contains(&id)))
         .then(|| format!("it is not followed by {}", server_list(&idle)))
-}
-
-fn newer_than<'a>(leader: &Server, servers: impl Iterator<Item = &'a Server>) -> Vec<&'a Server> {
-    servers.filter(|server| leader.epoch().is_some() && leader.epoch() < server.epoch()).collect()
 }
 
 fn is_synchronizing(server: &Server) -> bool {

@@ -7,11 +7,15 @@ use crate::disk::DiskError;
 use crate::lost_tail::LostTail;
 use oxkeeper_common::shell_word;
 
-/// The remedy for any damage on a member whose ensemble still has a quorum.
-const REPLACE_MEMBER_DATA: &str = "If this server is a member of an ensemble whose other members \
-                                   are serving, move this member's version-2 directories away and \
-                                   start it again: it then copies all data from the leader. Keep \
-                                   the old directories until you have checked that data.";
+/// What becomes of damage on a member. The tools and a standalone server print the same errors.
+const MEMBER_HEALS: &str = "A member of an ensemble sets damaged files aside by itself and copies \
+                            the leader's data, if the other voters can form a quorum.";
+
+/// The remedy for a member whose files are intact, but cannot be used.
+const REPLACE_MEMBER_DATA: &str = "If the other members of this server's ensemble are serving, \
+                                   move this member's version-2 directories away and start it \
+                                   again: it then copies all data from the leader. Keep the old \
+                                   directories until you have checked that data.";
 
 /// Why a record of a log cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,29 +73,34 @@ pub enum LogProblem {
 
 impl LogProblem {
     fn advice(&self, file: &str) -> String {
-        let advice = match self {
+        let member = match self {
             LogProblem::TooLong { len, .. } => return raise_the_limit(*len),
             LogProblem::ShortHeader { .. } => {
-                "The file holds no transaction. If it is the newest log, move it away and start \
-                 again. If it once had transactions, a member of an ensemble then gets them from \
-                 the leader. A standalone server has lost them, and needs \
-                 -Doxkeeper.acceptLostTail=true for one start."
-            }
-            LogProblem::LoneCheck => {
-                "Apache ZooKeeper 3.8 writes such a record when a client sends a check on its \
-                 own. The record changes no data, so skipping it loses nothing. Start with \
-                 -Doxkeeper.skipLoneChecks=true until the server has written its next snapshot."
-            }
-            _ => {
-                let file = shell_word(file);
                 return format!(
-                    "{REPLACE_MEMBER_DATA} For a standalone server, restore a backup, or run \
-                     `oxkeeper log repair {file}`. It saves the transactions before the damage, \
-                     and prints the steps to start without the later ones."
+                    "The file holds no transaction. {MEMBER_HEALS} For a standalone server, move \
+                     the file away if it is the newest log, and start again. If it once had \
+                     transactions, they are lost, and that start needs \
+                     -Doxkeeper.acceptLostTail=true."
                 );
             }
+            LogProblem::LoneCheck => {
+                return "Apache ZooKeeper 3.8 writes such a record when a client sends a check on \
+                        its own. The record changes no data, so skipping it loses nothing. Start \
+                        with -Doxkeeper.skipLoneChecks=true until the server has written its next \
+                        snapshot."
+                    .to_owned();
+            }
+            LogProblem::Record(_) | LogProblem::Apply(_) => REPLACE_MEMBER_DATA,
+            LogProblem::Magic { .. } | LogProblem::Length { .. } | LogProblem::Checksum { .. } => {
+                MEMBER_HEALS
+            }
         };
-        advice.to_owned()
+        format!(
+            "{member} For a standalone server, restore a backup, or run `oxkeeper log repair {}`. \
+             It saves the transactions before the damage, and prints the steps to start without \
+             the later ones.",
+            shell_word(file)
+        )
     }
 }
 
@@ -208,8 +217,8 @@ pub enum StorageError {
     /// A transaction is missing between two records.
     #[error(
         "{file}, byte {offset}: the log jumps from {previous} to {found}, and {}. A log file was \
-         removed or damaged. {REPLACE_MEMBER_DATA} For a standalone server, put the missing file \
-         back, or restore a backup",
+         removed or damaged. {MEMBER_HEALS} For a standalone server, put the missing file back, or \
+         restore a backup",
         missing(*.known)
     )]
     Hole {
@@ -228,10 +237,8 @@ pub enum StorageError {
     #[error(
         "{snapshot} cannot be used: {why}. The logs cannot replace it: replayed from {base}, they \
          reach only {reached}, and {}. The server does not start from {reached}, because that \
-         would lose acknowledged writes. Restore that file from a backup. If this server is a \
-         member of an ensemble whose other members are serving, you can instead start it with \
-         empty version-2 directories, but keep the present ones until it has copied all data from \
-         the leader and you have checked that data", gap(*.reached, *.next, *.zxid)
+         would lose acknowledged writes. {MEMBER_HEALS} For a standalone server, restore that \
+         file from a backup", gap(*.reached, *.next, *.zxid)
     )]
     Unbridged {
         /// Path of the newest snapshot that cannot be used.
@@ -263,7 +270,8 @@ pub enum StorageError {
     /// Snapshots exist, but none is usable.
     #[error(
         "none of the {} snapshots in {directory} is valid, and the server does not start from the \
-         logs alone. The newest one: {}. Restore one from a backup. {REPLACE_MEMBER_DATA}",
+         logs alone. The newest one: {}. {MEMBER_HEALS} For a standalone server, restore one \
+         from a backup",
         .problems.len(), .problems.first().map(String::as_str).unwrap_or("failed its check")
     )]
     AllSnapshotsBad {
@@ -275,8 +283,8 @@ pub enum StorageError {
     /// The logs have transactions, but there is no snapshot.
     #[error(
         "no valid snapshot found in {directory}, but {log} has transactions, so a snapshot is \
-         missing. Put it back, or restore a backup. {REPLACE_MEMBER_DATA} Only if the directory \
-         comes from ZooKeeper 3.4 and never had a snapshot, start once with \
+         missing. {MEMBER_HEALS} For a standalone server, put it back, or restore a backup. Only \
+         if the directory comes from ZooKeeper 3.4 and never had a snapshot, start once with \
          snapshot.trust.empty=true in zoo.cfg"
     )]
     NoSnapshot {
@@ -288,7 +296,7 @@ pub enum StorageError {
     /// An epoch file contradicts the history.
     #[error(
         "{file}: {problem}. The file may be damaged, or come from another server or an older \
-         backup. Do not guess a value for it. {REPLACE_MEMBER_DATA}"
+         backup. Do not guess a value for it. {MEMBER_HEALS}"
     )]
     Epoch {
         /// Path of the file.

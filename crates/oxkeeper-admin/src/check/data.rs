@@ -70,8 +70,8 @@ fn read(config: &ServerConfig) -> Result<usize, Finding> {
     let first = logs.iter().rposition(|path| Kind::Log.zxid(path) <= snapshot).unwrap_or(0);
     let remedy = format!(
         "run `oxkeeper log verify {}` for details. A member copies the data from the others at \
-         its next start: see \"A member has damaged files\" in the manual. For a standalone server, see `oxkeeper \
-         log repair --help`",
+         its next start: see \"A member has damaged files\" in the manual. For a standalone \
+         server, see `oxkeeper log repair --help`",
         quote(&log_dir.to_string_lossy())
     );
     let (mut last, mut gap) = (snapshot, None);

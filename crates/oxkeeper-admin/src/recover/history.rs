@@ -82,7 +82,8 @@ fn has_history(directory: &Path) -> bool {
 }
 
 fn damaged(directory: &impl Display, error: &StorageError) -> Error {
-    let keep = "Nothing was changed. Do not delete or move these files: they may be the last copy of the data.";
+    let keep = "Nothing was changed. Do not delete or move these files: they may be the last copy \
+                of the data.";
     let hint = match error {
         StorageError::LostTail(_) => {
             "If no other member has more data, start this server once with \

@@ -91,9 +91,9 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
     let damaged = ids(&|other| other.report.as_ref().is_some_and(|report| report.lost_tail));
     if !damaged.is_empty() {
         warnings.push(format!(
-            "Acknowledged transactions are missing or damaged at {}. Such a member does not vote, not even in \
-             a recovery. If no leader is elected, stop it, rename its version-2 directories, and \
-             start it again.",
+            "Acknowledged transactions are missing or damaged at {}. Such a member does not vote, \
+             not even in a recovery. If no leader is elected, stop it, rename its version-2 \
+             directories, and start it again.",
             server_list(&damaged)
         ));
     }

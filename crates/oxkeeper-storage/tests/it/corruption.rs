@@ -96,7 +96,7 @@ fn a_refusal_says_where_and_what_and_what_to_do() {
     check("mid_crc", &["log.1", "byte 5132", "checksum", "move this member's"]);
     check("mid_len_huge", &["log.1", "byte 5132", "2147483647", "limit 2097150"]);
     check("mid_len_minus1", &["log.1", "-1 bytes"]);
-    check("tail_log_half_header", &["log.100", "8 bytes", "move it away"]);
+    check("tail_log_half_header", &["log.100", "8 bytes", "move the file away"]);
     check("tail_log_zeros", &["log.100", "0x00000000", "ZKLG"]);
     check("log_hole", &["log.68", "byte 16", "from 0x46 to 0x68"]);
     check("snap_none", &["no valid snapshot", "log.1", "snapshot.trust.empty"]);
