@@ -98,6 +98,19 @@ impl Timeline {
         uploader_epoch(&self.manifest).is_some_and(|epoch| Some(epoch) < view.epoch())
     }
 
+    /// Drops a proof that held only at another zxid than `committed`.
+    pub fn expire_proof(&mut self, committed: Zxid) {
+        if self.proven_only_at.take_if(|zxid| *zxid != committed).is_some() {
+            (self.proven, self.compared) = (None, None);
+        }
+    }
+
+    /// Returns the server's zxid if the timeline ends in a later epoch without transactions. The
+    /// server may still use the zxids in between for writes that the timeline will never have.
+    pub fn proven_until(&self) -> Option<Zxid> {
+        self.proven_only_at.filter(|zxid| self.end() <= Some(*zxid))
+    }
+
     fn end(&self) -> Option<Zxid> {
         self.manifest.ranges.last().map(|range| range.end.last)
     }
@@ -210,9 +223,7 @@ impl Uploader {
             matches!(Kinship::of(view, &timeline.manifest), Kinship::Same | Kinship::Unknown);
         // A snapshot from a leader or a restore may have brought any other history.
         timeline.proven.take_if(|proven| *proven != history);
-        if timeline.proven_only_at.take_if(|zxid| *zxid != committed).is_some() {
-            (timeline.proven, timeline.compared) = (None, None);
-        }
+        timeline.expire_proof(committed);
         let subject = (timeline.manifest.generation, history);
         let is_compared = timeline.compared.is_some_and(|(compared, at_ms)| {
             let is_recent = now_ms < at_ms + self.settings.interval_ms / 2;

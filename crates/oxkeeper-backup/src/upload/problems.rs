@@ -84,6 +84,9 @@ impl Uploader {
         let (end, complete_ms) =
             ((self.status.timeline, self.status.zxid), self.status.complete_ms);
         self.status.describe(own.map(|own| &own.manifest), is_intact);
+        if let Some(proven) = own.and_then(Timeline::proven_until) {
+            self.status.zxid = self.status.zxid.min(Some(proven));
+        }
         // An outdated uploader keeps dating the end of the backup, although there are later writes.
         let is_outdated = own.zip(view).is_some_and(|(own, view)| own.has_outdated_uploader(view));
         if is_outdated && end == (self.status.timeline, self.status.zxid) {

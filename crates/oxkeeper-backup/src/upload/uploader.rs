@@ -179,6 +179,10 @@ impl Uploader {
                 pause_ms
             }
         };
+        // The server has gone on while this step waited for the store, or failed to reach it.
+        if let Some((timeline, now)) = self.timeline.as_mut().zip(source.position()) {
+            timeline.expire_proof(now.committed);
+        }
         self.report(source, view.as_ref(), began_ms);
         next_ms
     }

@@ -488,3 +488,20 @@ fn a_snapshot_that_a_clone_writes_during_a_slow_read_proves_nothing() {
     clone.run(&store, 2_000);
     assert_eq!(clone.uploader.status().timeline, None);
 }
+
+#[test]
+fn a_clone_claims_no_zxid_that_it_may_still_use_and_none_after_its_first_write() {
+    let store = MemoryStore::default();
+    let [mut original, mut clone] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    original.server.enter_epoch(3);
+    run_all(&mut [&mut original, &mut clone], &store, 5_000);
+    assert_eq!(original.uploader.status().zxid, Some(original.server.last()));
+    assert_eq!(clone.uploader.status().zxid, Some(clone.server.last()));
+
+    let gone = Ruled(&store, |_: &str, _: &str| refuse_if(true));
+    clone.run(&gone, 8_000);
+    clone.server.write(1);
+    clone.run(&gone, 1_000);
+    let status = clone.uploader.status();
+    assert_eq!((status.zxid, status.complete_ms), (None, None));
+}
