@@ -311,7 +311,7 @@ pub fn recover(world: &mut World<'_>) {
         if disaster.foreign_committed > Zxid::ZERO {
             world.summary.count_event("recover after the empty servers took writes");
         }
-        world.ledger.disturbed_at = world.cluster.now;
+        world.ledger.disturb(world.cluster.now);
         world.note(|| format!("an operator runs recover on s{}", survivor + 1));
     }
     let wall_ms = world.cluster.clocks(survivor).wall_ms;

@@ -11,7 +11,7 @@ use oxkeeper_sim::run::run_unrecorded;
 use oxkeeper_sim::{Excuse, Failure, Summary, Wishes, run_seed, shrink};
 
 const USAGE: &str = "\
-oxkeeper-sim [--seeds A..B] [--minutes N] [--servers 3|5] [--changes] [--with F,F,..] [--refuse E,E,..] [--jobs N] [--without N,N,..] [--verbose] [--shrink] [--all]
+oxkeeper-sim [--seeds A..B] [--minutes N] [--servers 3|5] [--changes] [--minority] [--with F,F,..] [--refuse E,E,..] [--jobs N] [--without N,N,..] [--verbose] [--shrink] [--all]
 
 Runs an ensemble of the production cores from each seed and checks it. The same seed gives the same run.
   --seeds A..B    these (default 0..100); with --minutes, from A on until the time is over
@@ -19,6 +19,7 @@ Runs an ensemble of the production cores from each seed and checks it. The same 
   --minutes N     so long
   --servers N     so many voters; without it, what each seed says
   --changes       the members change in every run, not in some
+  --minority      the faults strike only a minority of the servers, in every run that can spare one
   --with F,..     every run uses these features if its ensemble can; a wrong name lists them
   --refuse E,..   these excuses are not accepted; a wrong name lists them
   --without N,..  these faults of the plan do not take place
@@ -69,6 +70,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
             }
             "--servers" => args.wishes.servers = Some(number(&value()?)?),
             "--changes" => args.wishes.changes = true,
+            "--minority" => args.wishes.minority = true,
             "--with" => {
                 let features: Result<_, _> = value()?.split(',').map(Feature::named).collect();
                 args.wishes.features = features?;
@@ -103,6 +105,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
 fn replay(seed: u64, wishes: &Wishes) -> String {
     let servers = wishes.servers.map_or(String::new(), |servers| format!(" --servers {servers}"));
     let changes = if wishes.changes { " --changes" } else { "" };
+    let minority = if wishes.minority { " --minority" } else { "" };
     let without: Vec<_> = wishes.without.iter().map(usize::to_string).collect();
     let without = match without.is_empty() {
         true => String::new(),
@@ -118,7 +121,7 @@ fn replay(seed: u64, wishes: &Wishes) -> String {
         true => String::new(),
         false => format!(" --refuse {}", refused.join(",")),
     };
-    let options = [servers.as_str(), changes, &with, &refuse, &without].concat();
+    let options = [servers.as_str(), changes, minority, &with, &refuse, &without].concat();
     format!("cargo xtask sim --seeds {seed}..{}{options} --verbose", seed + 1)
 }
 

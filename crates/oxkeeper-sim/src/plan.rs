@@ -8,7 +8,7 @@ use crate::check::excuses::Excuse;
 use crate::clients::workload::WorkPlan;
 use crate::disk::DiskPlan;
 use crate::disk::heritage::Heritage;
-use crate::faults::{Strike, schedule};
+use crate::faults::{Strike, minority, schedule};
 use crate::features::{Feature, Features};
 use crate::grey::plan::{BystanderPlan, TimeoutChange};
 use crate::recipes::plan::{ApplicationPlan, add_applications};
@@ -37,7 +37,9 @@ pub struct Wishes {
     pub features: BTreeSet<Feature>,
     /// The leader's disk hangs after the other faults if the run allows it, whatever the seed says.
     pub last_hang: bool,
-    /// The seed draws no grey faults, which would replace most of its other faults.
+    /// The faults strike only a minority of the servers if the run allows it, whatever the seed says.
+    pub minority: bool,
+    /// The seed draws neither grey faults nor a minority, which would replace most of its faults.
     pub no_grey_faults: bool,
     /// The seed draws no features at all.
     pub no_other_features: bool,
@@ -86,6 +88,8 @@ pub struct Plan {
     pub clients: usize,
     /// What they do, and the settings that matter for it.
     pub work: WorkPlan,
+    /// The servers to which the faults are confined. It is empty if they strike all.
+    pub minority: Vec<usize>,
     /// What goes wrong, by time.
     pub strikes: Vec<Strike>,
     /// End of the faults, in µs.
@@ -208,6 +212,7 @@ impl Plan {
             applications: Vec::new(),
             clients: rng.between(2, 5) as usize,
             work: WorkPlan::of(seed),
+            minority: Vec::new(),
             strikes: Vec::new(),
             faults_end,
             work_end: faults_end + 4_000_000,
@@ -233,6 +238,7 @@ impl Plan {
             // New pods create their database, and the lost volumes are the only corruption.
             (plan.disk.autocreate, plan.disk.may_corrupt) = (true, false);
         }
+        minority::adjust_plan(seed, wishes, &mut plan);
         plan.give_up = plan.work_end + plan.quiet_within_us();
         if plan.features.has(Feature::Recipes) {
             // The last round of an application may first have to wait for an abandoned session.
@@ -245,6 +251,9 @@ impl Plan {
         }
         if plan.features.has(Feature::GreyFaults) {
             grey::plan::add_strikes(seed, &mut plan);
+        }
+        if !plan.minority.is_empty() {
+            minority::confine_strikes(seed, &mut plan);
         }
         plan
     }

@@ -204,7 +204,7 @@ impl std::fmt::Display for Summary {
         )?;
         writeln!(
             f,
-            "longest without a fault, in ticks: without leader {}, without service of a server {}",
+            "longest with a healthy majority, in ticks: without leader {}, without service of a server {}",
             self.longest_without_leader, self.longest_without_service
         )?;
         writeln!(f, "armed during the faults: {}", self.armed)?;
@@ -308,6 +308,9 @@ pub(crate) fn run_plan(
         world.summary.ensembles.insert(world.cluster.plan.kind(), 1);
         world.summary.features =
             world.cluster.plan.features.all().map(|feature| (feature.name(), 1)).collect();
+        if !world.cluster.plan.minority.is_empty() {
+            world.summary.count_event("run with faults of a minority");
+        }
         world.summary.simulated_us = world.cluster.now;
         result.map(|()| world.summary)
     };

@@ -191,14 +191,14 @@ fn an_observer_master_reports_a_session_whose_creation_is_not_committed_yet() {
     assert_eq!(failure.map(|it| it.violation.to_string()), None);
 }
 
-/// A rule that is never armed passes every run. Each floor is about half of the usual share.
+/// A rule that is never armed passes every run. Each floor is well below the usual share.
 #[test]
 fn every_liveness_rule_is_armed_for_a_share_of_the_time_with_faults() {
     let floors = [
-        ("Answered", 0.5),
+        ("Answered", 10.0),
         ("DeadSession", 30.0),
         ("LiveSession", 20.0),
-        ("Liveness", 0.2),
+        ("Liveness", 10.0),
         ("Minority", 20.0),
         ("ReachableQuorum", 7.0),
         ("ShortPause", 6.0),

@@ -1,4 +1,4 @@
-//! While nothing is wrong, every request on an open connection is answered.
+//! Each member of a healthy majority answers every request on an open connection.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +15,13 @@ pub struct Answers {
 }
 
 impl Answers {
-    /// Checks that no request on an open connection has waited too long while nothing was wrong.
+    /// Checks that no request on an open connection has waited too long at a member of a healthy
+    /// majority.
     pub fn check_answered(&mut self, cluster: &Cluster, ledger: &Ledger) -> Result<(), Violation> {
+        // The replies for a client that reads nothing may use up the budget of its server.
+        let (stalled, until) = cluster.faults.stalled_reader;
+        let stalled = cluster.conns.get(&stalled).filter(|_| cluster.now < until);
+        let stalled_server = stalled.map(|conn| conn.nodes[1]);
         for (index, client) in cluster.clients.iter().enumerate() {
             for link in &client.links {
                 let (Some(oldest), Some(conn)) = (link.sent.front(), cluster.conns.get(&link.conn))
@@ -25,16 +30,22 @@ impl Answers {
                 };
                 let [node, server] = conn.nodes;
                 let cut = |from, to| cluster.net.lines.is_cut(from, to, Kind::Client);
-                if !link.established || !conn.open[1] || cut(node, server) || cut(server, node) {
+                if !link.established
+                    || !conn.open[1]
+                    || cut(node, server)
+                    || cut(server, node)
+                    || stalled_server == Some(server)
+                {
                     self.blocked_at.insert(link.conn, cluster.now);
                 }
                 let blocked_at = self.blocked_at.get(&link.conn).copied();
                 let since = link.waits_since.max(oldest.at).max(blocked_at.unwrap_or(0));
-                if ledger.is_overdue(cluster.now, since, cluster.plan.answer_within_us()) {
-                    let waited = cluster.now - since.max(ledger.disturbed_at);
+                let since = since.max(ledger.member_disturbed_at(server));
+                if ledger.has_lasted(cluster.now, since, cluster.plan.answer_within_us()) {
+                    let waited = cluster.now - since;
                     return Err(Rule::Answered.broken(format!(
-                        "nothing was wrong for {} ms, and s{} has neither answered {} {} of client \
-                         {index} nor closed its connection",
+                        "a majority was healthy for {} ms, and its member s{} has neither answered \
+                         {} {} of client {index} nor closed its connection",
                         waited / 1000,
                         server + 1,
                         oldest.op.name(),

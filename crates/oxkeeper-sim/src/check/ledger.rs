@@ -8,6 +8,7 @@ use crate::check::clients::ClientChecks;
 use crate::check::delivery::Deliveries;
 use crate::check::excuses::{Excuse, Excuses, LastExcuse};
 use crate::check::leaders::Leaders;
+use crate::check::majority::Majority;
 use crate::check::members::Members;
 use crate::cluster::Cluster;
 use crate::net::ConnId;
@@ -35,6 +36,8 @@ pub struct Ledger {
     pub committed: Zxid,
     /// When a fault last began, ended or was in force, in µs.
     pub disturbed_at: u64,
+    /// Which servers the faults have spared.
+    pub majority: Majority,
     /// The limit of the product that has last delayed the service although nothing was wrong.
     pub hindered: LastExcuse,
     /// When a role or a link last ended because a queue was full, in µs.
@@ -64,7 +67,8 @@ impl Ledger {
     /// Creates the ledger of a run that has not begun.
     pub fn new(plan: &Plan, excuses: Excuses) -> Ledger {
         let members = Members::new(plan.ensemble.clone());
-        let mut ledger = Ledger { members, excuses, ..Ledger::default() };
+        let majority = Majority::new(plan.servers());
+        let mut ledger = Ledger { members, majority, excuses, ..Ledger::default() };
         ledger.clients.rules = plan.work.rules;
         ledger.clients.new_sessions = plan.features.new_sessions;
         ledger.clients.history.begins_with(plan.shape.last_zxid.unwrap_or_default());
@@ -79,11 +83,15 @@ impl Ledger {
     /// Whether a wait that began at `since` has lasted more than `limit` µs without a fault, and
     /// has no excuse.
     pub fn is_overdue(&self, now: u64, since: u64, limit: u64) -> bool {
-        since.max(self.disturbed_at) + limit < now
-            && !self.excuses.accept(self.hindered.since(now - limit))
+        self.has_lasted(now, since.max(self.disturbed_at), limit)
     }
 
-    /// The excuse for the end of a connection that the guard has closed in a shortage.
+    /// Whether a wait that began at `since` has lasted more than `limit` µs, and has no excuse.
+    pub fn has_lasted(&self, now: u64, since: u64, limit: u64) -> bool {
+        since + limit < now && !self.excuses.accept(self.hindered.since(now - limit))
+    }
+
+    /// The excuse for the end of a connection that the guard has closed in or after a refusal.
     pub fn guard_excuse(&self, conn: ConnId) -> Option<Excuse> {
         let applies = self.closed_by_guard.contains(&conn) && self.clients.shortages.has_occurred();
         applies.then_some(Excuse::GuardCloses)

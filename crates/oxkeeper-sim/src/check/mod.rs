@@ -28,6 +28,7 @@ pub mod leases;
 pub mod ledger;
 pub mod lives;
 mod lockdown;
+pub mod majority;
 pub mod members;
 pub mod model;
 pub mod offers;

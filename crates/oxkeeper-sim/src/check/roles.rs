@@ -137,7 +137,7 @@ pub fn check_role(
     }
     match cause {
         // An epoch with few zxids is a fault that the plan has set up.
-        ZXIDS_USED_UP => ledger.disturbed_at = cluster.now,
+        ZXIDS_USED_UP => ledger.disturb(cluster.now),
         TOO_MUCH_QUEUED => ledger.hindered.note(Excuse::FullQueue, cluster.now),
         _ => {}
     }

@@ -132,6 +132,28 @@ impl DiskFault {
         }
     }
 
+    /// The server that it strikes, if that is known in advance.
+    pub fn server(self) -> Option<usize> {
+        match self {
+            DiskFault::CrashPoint { server, .. }
+            | DiskFault::FailSync { server, .. }
+            | DiskFault::FailWrite { server, .. }
+            | DiskFault::FailRead { server, .. }
+            | DiskFault::Full { server, .. }
+            | DiskFault::Slow { server, .. }
+            | DiskFault::Lie { server, .. }
+            | DiskFault::Misdirect { server, .. }
+            | DiskFault::TearSectors { server, .. }
+            | DiskFault::Rot { server, .. }
+            | DiskFault::Apache { server, .. }
+            | DiskFault::Replace { server }
+            | DiskFault::LoseLogs { server }
+            | DiskFault::DeleteFiles { server } => Some(server),
+            DiskFault::Hang { server, .. } => server,
+            DiskFault::Aim { .. } => None,
+        }
+    }
+
     /// Performs it.
     pub fn strike(self, world: &mut World<'_>) {
         match self {

@@ -3,6 +3,7 @@
 
 pub mod clock;
 pub mod disk;
+pub mod minority;
 pub mod network;
 pub mod process;
 pub mod recipes;
@@ -54,6 +55,33 @@ impl Fault {
             Fault::LoseMajority => "loss of a majority of disks",
         }
     }
+
+    /// The servers that it strikes. The fault of a line counts for one of its ends.
+    pub fn target(self) -> Target {
+        match self {
+            Fault::Process(fault) => fault.server().map_or(Target::Ensemble, Target::Server),
+            Fault::Network(fault) => fault.server().map_or(Target::Ensemble, Target::Server),
+            Fault::Disk(fault) => fault.server().map_or(Target::Undecided, Target::Server),
+            Fault::Grey(fault) if fault.strikes_leader() => Target::Ensemble,
+            Fault::Backup(BackupAction::Restore { .. })
+            | Fault::Recipe(_)
+            | Fault::LoseMajority => Target::Ensemble,
+            Fault::Clock(_) | Fault::Backup(_) | Fault::Upload(_) | Fault::Grey(_) => {
+                Target::Undecided
+            }
+        }
+    }
+}
+
+/// The servers that a fault strikes.
+#[derive(Clone, Copy, Debug)]
+pub enum Target {
+    /// This one.
+    Server(usize),
+    /// All servers, or the leader of the moment.
+    Ensemble,
+    /// None, or one that is chosen later, and whose state then shows the fault.
+    Undecided,
 }
 
 /// A fault and its time, in µs.
@@ -125,7 +153,13 @@ pub fn strike_again(world: &mut World<'_>, fault: Fault) {
 }
 
 fn perform_fault(world: &mut World<'_>, fault: Fault) {
-    world.ledger.disturbed_at = world.cluster.now;
+    let now = world.cluster.now;
+    world.ledger.disturbed_at = now;
+    match fault.target() {
+        Target::Server(server) => world.ledger.majority.disturb_member(now, server),
+        Target::Ensemble => world.ledger.majority.disturb(now),
+        Target::Undecided => {}
+    }
     world.cluster.faults.strikes += 1;
     world.checks.grey.end_pause();
     world.checks.grey.follow_outage();
@@ -164,7 +198,7 @@ pub fn end_faults(world: &mut World<'_>) {
     world.cluster.faults.slow_stream = None;
     world.cluster.faults.isolate_after_snap = None;
     network::narrow_at_the_end(world);
-    world.ledger.disturbed_at = world.cluster.now;
+    world.ledger.disturb(world.cluster.now);
     for server in &mut world.cluster.servers {
         server.disk_slow = 1;
         server.slow_fsync_us = 0;

@@ -163,6 +163,25 @@ impl NetworkFault {
         }
     }
 
+    /// The server that it strikes, if that is known in advance.
+    pub fn server(self) -> Option<usize> {
+        match self {
+            NetworkFault::Mute { server, .. }
+            | NetworkFault::Deaf { server, .. }
+            | NetworkFault::Port { server, .. }
+            | NetworkFault::Isolate { server, .. }
+            | NetworkFault::Narrow { server, .. }
+            | NetworkFault::ResetSome { server }
+            | NetworkFault::BreakSome { server }
+            | NetworkFault::Damage { server }
+            | NetworkFault::Partition { a: server, .. }
+            | NetworkFault::Flap { a: server, .. }
+            | NetworkFault::OneWay { from: server, .. }
+            | NetworkFault::Far { from: server, .. } => Some(server),
+            _ => None,
+        }
+    }
+
     /// Performs it.
     pub fn strike(self, world: &mut World<'_>) {
         let others = |server: usize, all: usize| (0..all).filter(move |other| *other != server);

@@ -102,6 +102,18 @@ impl ProcessFault {
         }
     }
 
+    /// The server that it strikes, if that is known in advance.
+    pub fn server(self) -> Option<usize> {
+        match self {
+            ProcessFault::Crash { server, .. }
+            | ProcessFault::Pause { server, .. }
+            | ProcessFault::Freeze { server, .. }
+            | ProcessFault::RestartLoop { server, .. }
+            | ProcessFault::Stop { server } => Some(server),
+            _ => None,
+        }
+    }
+
     /// Performs it.
     pub fn strike(self, world: &mut World<'_>) {
         let all = 0..world.cluster.servers.len();

@@ -134,7 +134,7 @@ pub fn interrupt_write(world: &mut World<'_>, conn: ConnId) {
     if world.cluster.plan.faults_end <= world.cluster.now + us {
         return;
     }
-    world.ledger.disturbed_at = world.cluster.now;
+    world.ledger.disturb(world.cluster.now);
     let leader = leader_of(&world.cluster.servers).unwrap_or(server);
     let next = (server + 1) % world.cluster.servers.len();
     match world.rng.below(4) {

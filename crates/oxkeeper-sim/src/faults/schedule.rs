@@ -189,7 +189,8 @@ fn heir(plan: &Plan) -> Option<Strike> {
     Some(Strike { at: 0, fault })
 }
 
-fn fault(rng: &mut Rng, plan: &Plan) -> Fault {
+/// Draws a fault of those that every run has.
+pub(super) fn fault(rng: &mut Rng, plan: &Plan) -> Fault {
     match rng.below(16) {
         0..3 => Fault::Process(ProcessFault::draw(rng, plan)),
         3..9 => Fault::Network(NetworkFault::draw(rng, plan)),

@@ -110,11 +110,26 @@ impl GreyFault {
         }
     }
 
+    /// Whether it pauses, stops or cuts off the leader, at once or later.
+    pub fn strikes_leader(self) -> bool {
+        matches!(
+            self,
+            GreyFault::PauseLeader { .. }
+                | GreyFault::PauseOnSlowDisks { .. }
+                | GreyFault::FreezeAfterSlowFsyncs { .. }
+                | GreyFault::PauseWithHungDisk { .. }
+                | GreyFault::LosePackets { at_leader: true, .. }
+                | GreyFault::StallJoin { .. }
+        )
+    }
+
     /// Performs a grey fault, if there is a leader.
     pub fn strike(self, world: &mut World<'_>) {
         let Some(leader) = leader_of(&world.cluster.servers) else { return };
         let servers = world.cluster.servers.len();
         let learner = (leader + 1 + world.rng.below(servers as u64 - 1) as usize) % servers;
+        let mut minority = world.cluster.plan.minority.iter().copied();
+        let learner = minority.find(|server| *server != leader).unwrap_or(learner);
         let left = world.cluster.plan.faults_end.saturating_sub(world.cluster.now);
         match self {
             GreyFault::PauseLeader { us, times, every } => {
