@@ -36,6 +36,8 @@ pub struct Shortages {
     /// Whether every severe shortage has [`SMALL_LIMIT`]. The own limit is configured, so it does
     /// not fall a hundredfold while the memory is full.
     has_small_limit: bool,
+    /// Whether a leader has refused writes because no quorum had intact logs.
+    pub has_lacked_logs: bool,
 }
 
 impl Shortages {

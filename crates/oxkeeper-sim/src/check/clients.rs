@@ -78,8 +78,9 @@ pub struct ClientChecks {
     pub prepared_overdue: BTreeSet<i64>,
     /// The shortages of memory and disk space so far.
     pub shortages: Shortages,
-    /// The zxids of the forwarded writes that the leader's guard has refused.
-    pub refused_at: BTreeSet<i64>,
+    /// The zxids of the forwarded writes that the leader has refused, each with whether it lacked
+    /// a quorum of intact logs.
+    pub refused_at: BTreeMap<i64, bool>,
     /// The zxids that were proposed by a leader with ClickHouse Keeper's extensions off.
     pub(super) prepared_without_extensions: BTreeSet<i64>,
 }
@@ -431,12 +432,12 @@ impl ClientChecks {
         }
         let (standing, other) = self.standings(header.client_id, conn, &asked.op, txn)?;
         let znode = |path: &str| self.model.get(path).map(|it| (it.version, it.children));
-        let (standing, other) = match self.refused_at.contains(&header.zxid) {
-            true if !self.shortages.may_refuse_in(&asked.op, znode) => {
+        let (standing, other) = match self.refused_at.get(&header.zxid) {
+            Some(false) if !self.shortages.may_refuse_in(&asked.op, znode) => {
                 return Err(Rule::Guard.broken(format!("the leader refuses {:?}", asked.op)));
             }
-            true => (Standing::refused(ErrorCode::BadArguments), None),
-            false => (standing, other),
+            Some(_) => (Standing::refused(ErrorCode::BadArguments), None),
+            None => (standing, other),
         };
         if standing.any.is_ok() {
             ending::check_write(&self.model, header, &asked.op)?;
@@ -455,7 +456,7 @@ impl ClientChecks {
             others.find_map(|other| attempt(other).ok()).ok_or(wrong)
         })?;
         let is_refused_ephemeral =
-            self.refused_at.contains(&header.zxid) && is_ephemeral(&asked.op);
+            self.refused_at.contains_key(&header.zxid) && is_ephemeral(&asked.op);
         if self.new_sessions == NewSessions::Local
             && (reply.err == ErrorCode::SessionExpired.code() || is_refused_ephemeral)
         {

@@ -93,7 +93,9 @@ impl Ledger {
 
     /// The excuse for the end of a connection that the guard has closed in or after a refusal.
     pub fn guard_excuse(&self, conn: ConnId) -> Option<Excuse> {
-        let applies = self.closed_by_guard.contains(&conn) && self.clients.shortages.has_occurred();
+        let shortages = self.clients.shortages;
+        let applies = self.closed_by_guard.contains(&conn)
+            && (shortages.has_occurred() || shortages.has_lacked_logs);
         applies.then_some(Excuse::GuardCloses)
     }
 

@@ -1,6 +1,7 @@
 //! A correct server warns only of what a fault explains.
 
 use crate::check::ledger::Ledger;
+use crate::check::refusals::lacks_intact_logs;
 use crate::cluster::Cluster;
 use crate::disk::trust::CorruptionKind;
 use crate::overheard;
@@ -45,6 +46,7 @@ pub fn may_warn_of_loss(cluster: &Cluster, ledger: &Ledger, server: usize, warni
         || may_lose_history && warning.contains("is set aside as entry")
         || corrupt && warning.contains("is damaged")
         || corrupt && warning.contains("were deleted while it was running")
+        || warning.contains("Refusing all writes") && lacks_intact_logs(cluster, ledger, server)
         || corrupt && warning.contains("was deleted or moved before it was complete")
         // A fault can destroy the only snapshot of a server that has no log yet.
         || corrupt && warning.contains("Resetting currentEpoch")

@@ -297,6 +297,12 @@ impl World<'_> {
                 return Ok(());
             }
             Some(ErrorCode::BadArguments) if self.ledger.clients.shortages.may_refuse(op) => {}
+            Some(ErrorCode::BadArguments) if self.ledger.clients.shortages.has_lacked_logs => {
+                // Even a lock cannot be released then, so the application repeats its write.
+                let app = self.cluster.clients[client].app();
+                (app.awaits_reply, app.retry_at) = (false, self.cluster.now + 200_000);
+                return Ok(());
+            }
             _ => return Err(Rule::Progress.broken(format!("{op:?} fails with error {err}"))),
         }
         let me = &mut self.cluster.clients[client];

@@ -30,7 +30,11 @@ pub(super) struct View {
 
 impl Ledger {
     /// Whether the servers for which `has` is true can commit without the others.
-    pub(super) fn is_quorum(&self, cluster: &Cluster, has: impl Fn(usize) -> bool) -> bool {
+    pub(in crate::check) fn is_quorum(
+        &self,
+        cluster: &Cluster,
+        has: impl Fn(usize) -> bool,
+    ) -> bool {
         // An observer sends no ACKs, even if a pending reconfig needs it as a voter.
         let acknowledges = |server: usize| {
             let process = cluster.servers[server].process.as_ref();
