@@ -6,7 +6,7 @@ use oxkeeper_zab::Limits;
 
 use crate::backup::BackupAction;
 use crate::check::excuses::Excuse;
-use crate::faults::{self, Fault, leader_of};
+use crate::faults::{self, DiskFault, Fault, NetworkFault, ProcessFault, leader_of};
 use crate::features::Feature;
 use crate::grey::faults::{GreyFault, SlowDisks};
 use crate::grey::plan::Activity;
@@ -83,10 +83,21 @@ impl Script {
 
     /// Checks that the first few runs break no rule, and need no excuse.
     fn passes(&self) {
-        let runs = (0..SEEDS).filter_map(|seed| Some((seed, self.run(seed, Excuse::ALL)?)));
-        let results: Vec<_> = runs.take(4).map(|(seed, run)| (seed, run.err())).collect();
-        assert_eq!(results.len(), 4);
-        assert!(results.iter().all(|(_, violation)| violation.is_none()), "{results:?}");
+        self.passes_with(&[]);
+    }
+
+    /// Checks that the first few runs break no rule, and need no excuse but the `accepted` ones.
+    /// Returns the sum of their summaries.
+    pub fn passes_with(&self, accepted: &[Excuse]) -> Summary {
+        let refused: Vec<_> =
+            Excuse::ALL.iter().copied().filter(|it| !accepted.contains(it)).collect();
+        let runs = (0..SEEDS).filter_map(|seed| Some((seed, self.run(seed, &refused)?)));
+        let mut all = Summary::default();
+        for (seed, run) in runs.take(4) {
+            all += &run.unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        }
+        assert_eq!(all.seeds, 4);
+        all
     }
 }
 
@@ -172,6 +183,31 @@ fn a_paused_leader_that_is_elected_again_and_sends_a_snapshot_disconnects_client
 }
 
 #[test]
+fn a_paused_leader_without_room_for_its_uncommitted_tail_needs_a_snapshot_and_disconnects() {
+    let play = |world: &mut World<'_>| {
+        let paused = world.leader();
+        world.cluster.plan.disk.space.total = 1 << 10;
+        world.pass(SECOND)?;
+        world.write_in_bulk(paused, 3, 100);
+        world.pass(SECOND)?;
+        world.suffer(pause_leader(2_300_000), 1_500_000)?;
+        world.write_in_bulk(paused, 3, 100);
+        // The clients are disconnected only a few ms before the snapshot begins.
+        let end = world.cluster.now + SECOND;
+        while world.cluster.now < end {
+            world.step()?;
+            world.checks.sample(&world.cluster, &mut world.ledger, &mut world.summary)?;
+        }
+        Ok(())
+    };
+    let adjust = |plan: &mut Plan| plan.disk.space.retain = None;
+    let features =
+        &[Feature::GreyFaults, Feature::LeaderTimeout, Feature::ElectionHold, Feature::SmallDisks];
+    Script { voters: 3, features, tick_ms: 2_000, adjust, play }
+        .needs(Excuse::SnapshotEndsHold, Rule::ShortPause);
+}
+
+#[test]
 fn restores_into_a_standalone_server_restart_the_timeout_of_a_dead_session() {
     let play = |world: &mut World<'_>| {
         world.suffer(Fault::Backup(BackupAction::Backup { server: 0 }), SECOND / 2)?;
@@ -248,7 +284,7 @@ fn a_leader_that_freezes_after_overlapping_pauses_costs_short_sessions() {
             zab.is_some_and(|zab| zab.epoch() == epoch && zab.leader() == Some(*at as i64 + 1))
         });
         let server = successor.expect("the others have elected a leader");
-        let freeze = faults::ProcessFault::Freeze { server, us: 4 * SECOND, stands: false };
+        let freeze = ProcessFault::Freeze { server, us: 4 * SECOND, stands: false };
         world.suffer(Fault::Process(freeze), 10 * SECOND)?;
         world.suffer(pause_leader(12 * SECOND), 0)
     };
@@ -259,7 +295,7 @@ fn a_leader_that_freezes_after_overlapping_pauses_costs_short_sessions() {
 #[test]
 fn a_replaced_leader_with_a_slow_clock_keeps_its_clients() {
     let play = |world: &mut World<'_>| {
-        let transfer = faults::ProcessFault::Handover { to: Some(2) };
+        let transfer = ProcessFault::Handover { to: Some(2) };
         world.suffer(Fault::Process(transfer), 3 * SECOND)?;
         world.suffer(pause_leader(960_000), 0)
     };
@@ -273,7 +309,7 @@ fn a_member_behind_a_narrow_line_gets_a_diff_that_takes_longer_than_init_limit()
         let leader = world.leader();
         let far = (leader + 1) % 3;
         world.cluster.servers[far].down_until = world.cluster.now + 3 * SECOND;
-        world.suffer(Fault::Process(faults::ProcessFault::Stop { server: far }), SECOND)?;
+        world.suffer(Fault::Process(ProcessFault::Stop { server: far }), SECOND)?;
         world.write_in_bulk(leader, 30, 17_000);
         (0..3).for_each(|from| world.cluster.net.lines.set_rate(from, far, 40_000));
         let snapshots = world.summary.streams;
@@ -283,4 +319,44 @@ fn a_member_behind_a_narrow_line_gets_a_diff_that_takes_longer_than_init_limit()
     };
     let adjust = |plan: &mut Plan| plan.commit_log_count = 500;
     Script { voters: 3, features: FAILOVER, tick_ms: 500, adjust, play }.passes();
+}
+
+#[test]
+fn a_leader_with_deleted_logs_refuses_writes_while_a_follower_is_down() {
+    let play = |world: &mut World<'_>| {
+        let server = world.leader();
+        world.suffer(Fault::Disk(DiskFault::DeleteFiles { server }), 0)?;
+        let down = (server + 1) % 3;
+        world.cluster.servers[down].down_until = world.cluster.now + 5 * SECOND;
+        world.suffer(Fault::Process(ProcessFault::Stop { server: down }), 4 * SECOND)
+    };
+    let adjust = |plan: &mut Plan| {
+        // No regular snapshot saves the data again.
+        (plan.disk.may_corrupt, plan.snap_count) = (true, 100_000);
+        plan.snapshot_size_factor = 100.0;
+        (plan.faults_end, plan.work_end) = (12 * SECOND, 13 * SECOND);
+    };
+    for features in [&[][..], &[Feature::Recipes]] {
+        let all = Script { voters: 3, features, tick_ms: 200, adjust, play }
+            .passes_with(&[Excuse::GuardCloses]);
+        assert!(all.events.keys().any(|it| it.contains("write refused by")), "{:?}", all.events);
+    }
+}
+
+#[test]
+fn a_healthy_majority_must_replace_a_leader_that_is_cut_off() {
+    let play = |world: &mut World<'_>| {
+        let (server, us) = (world.leader(), 20 * SECOND);
+        world.suffer(Fault::Network(NetworkFault::Isolate { server, us, clients: false }), 0)?;
+        let since = world.cluster.now;
+        for _ in 0..10 {
+            world.suffer(Fault::Network(NetworkFault::ResetSome { server }), SECOND)?;
+        }
+        // The rules count from the election, whatever has happened to the old leader since.
+        let counts_from = |at: usize| world.ledger.member_disturbed_at(at) - since;
+        assert!((0..3).all(|at| (at == server) == (3 * SECOND < counts_from(at))));
+        Ok(())
+    };
+    let adjust = |plan: &mut Plan| (plan.faults_end, plan.work_end) = (14 * SECOND, 15 * SECOND);
+    Script { voters: 3, features: &[], tick_ms: 200, adjust, play }.passes();
 }

@@ -44,7 +44,8 @@ pub struct Ledger {
     pub full_queue_at: Option<u64>,
     /// Whether a replaced leader has returned only after its successor was replaced too.
     pub have_pauses_overlapped: bool,
-    /// When each server last began to send or to receive a snapshot, in µs.
+    /// When each server last began to send or to receive a snapshot, or found that it needs one
+    /// because it cannot truncate its log, in µs.
     pub snapshot_at: BTreeMap<usize, u64>,
     /// The excuses of the run.
     pub excuses: Excuses,

@@ -42,6 +42,7 @@ pub const LEADER_GIVEN_UP: &str = "leader given up by a majority";
 /// The ends of roles that a short pause of the leader can cause.
 const AFTER_A_PAUSE: [&str; 3] = [LEADER_GIVEN_UP, NO_QUORUM, LEADER_CLOSED];
 
+const CANNOT_TRUNCATE: &str = "cannot cut";
 const NO_QUORUM: &str = "no quorum";
 const LEADER_CLOSED: &str = "leader closed";
 const DISK_TOO_SLOW: &str = "disk too slow";
@@ -72,7 +73,7 @@ pub fn name_of(lost: &Lost) -> &'static str {
         Lost::Leader { error: Misbehaved::Silent(_), .. } => "leader silent",
         Lost::LeaderSilent { .. } => LEADER_GIVEN_UP,
         Lost::Leader { .. } => "leader refused",
-        Lost::TruncateFailed(_) => "cannot cut",
+        Lost::TruncateFailed(_) => CANNOT_TRUNCATE,
     }
 }
 
@@ -139,6 +140,8 @@ pub fn check_role(
         // An epoch with few zxids is a fault that the plan has set up.
         ZXIDS_USED_UP => ledger.disturb(cluster.now),
         TOO_MUCH_QUEUED => ledger.hindered.note(Excuse::FullQueue, cluster.now),
+        // The hold ends now, a few ms before the snapshot begins.
+        CANNOT_TRUNCATE => _ = ledger.snapshot_at.insert(server, cluster.now),
         _ => {}
     }
     Ok(())

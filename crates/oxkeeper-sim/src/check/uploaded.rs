@@ -60,6 +60,8 @@ pub struct BackupChecks {
     pub damage_recorded_at: u64,
     /// When a server last had no room for a snapshot.
     pub snapshot_skipped_at: u64,
+    /// When that server was the one that uploads.
+    pub uploader_skipped_at: u64,
     /// When a part of a snapshot last reached a timeline whose end was not restorable.
     needed_snapshot_part_at: u64,
     /// When a part last arrived of a snapshot after its timeline's end, which begins a new range.

@@ -22,7 +22,7 @@ pub const PLENTY: u64 = 1 << 39;
 #[derive(Clone, Copy, Debug)]
 pub struct SpacePlan {
     /// The size of each volume, in bytes.
-    total: u64,
+    pub total: u64,
     /// `autopurge.snapRetainCount`, or `None` if only an operator purges.
     pub retain: Option<usize>,
 }
@@ -71,6 +71,9 @@ impl World<'_> {
         let space = self.cluster.servers[server].disk.mem.space(Dir::Snapshots);
         if space.is_some_and(|space| space.free < PLENTY) {
             self.checks.backup.snapshot_skipped_at = self.cluster.now;
+            if self.uploads.as_ref().is_some_and(|it| it.uploaders().any(|(at, _)| at == server)) {
+                self.checks.backup.uploader_skipped_at = self.cluster.now;
+            }
         }
     }
 }

@@ -152,6 +152,7 @@ impl World<'_> {
         if clone.starts_at + clone.plan.writes_after * interval_us <= self.cluster.now
             && (clone.writes == 0 || is_working && uploads.rng.one_in(10))
         {
+            self.checks.backup.clone_writes_after(clone.state.last_zxid());
             for _ in 0..clone.plan.burst.min(MAX_WRITES - clone.writes) {
                 clone.write(clone.wall_ms + (self.cluster.now / 1000) as i64);
             }

@@ -1,6 +1,8 @@
 //! [Scripted runs](crate::scripts) for the limits of the continuous backup.
 
-use oxkeeper_backup::Catalog;
+use oxkeeper_backup::health::Problem;
+use oxkeeper_backup::verify::{Method, chains};
+use oxkeeper_backup::{Catalog, Error};
 
 use super::clone::ClonePlan;
 use super::faults::UploadFault;
@@ -96,7 +98,7 @@ fn a_failing_store_and_damage_in_the_only_log_with_proof_cause_a_second_timeline
 }
 
 #[test]
-fn a_member_that_is_cut_off_names_the_timeline_that_an_idle_clone_has_continued() {
+fn a_member_that_is_cut_off_calls_no_epoch_of_an_idle_clone_restorable() {
     let play = |world: &mut World<'_>| {
         world.pass_with_store(Condition::Healthy, 2 * SECOND)?;
         let leader = world.leader();
@@ -125,7 +127,7 @@ fn a_member_that_is_cut_off_names_the_timeline_that_an_idle_clone_has_continued(
     };
     let adjust = |plan: &mut Plan| (plan.faults_end, plan.work_end) = (26 * SECOND, 27 * SECOND);
     Script { voters: 3, features: &[Feature::BackupFaults], tick_ms: 2_000, adjust, play }
-        .needs(Excuse::CloneTookTimeline, Rule::Restorable);
+        .passes_with(&[Excuse::ClockJump]);
 }
 
 #[test]
@@ -154,4 +156,83 @@ fn a_prune_that_overlaps_with_the_emptying_of_the_store_deletes_new_objects() {
     let adjust = |plan: &mut Plan| (plan.faults_end, plan.work_end) = (30 * SECOND, 31 * SECOND);
     Script { voters: 1, features: &[Feature::BackupFaults], tick_ms: 200, adjust, play }
         .needs(Excuse::RepeatedGeneration, Rule::Retention);
+}
+
+#[test]
+fn a_clone_calls_no_later_epoch_of_the_original_restorable() {
+    let play = |world: &mut World<'_>| {
+        // Without clients, the sessions expire and the next elections are followed by no write.
+        for node in 3..3 + world.cluster.clients.len() {
+            for a in 0..3 {
+                let partition = NetworkFault::Partition { a, b: node, us: 21 * SECOND };
+                world.suffer(Fault::Network(partition), 0)?;
+            }
+        }
+        world.pass_with_store(Condition::Healthy, 8 * SECOND)?;
+        let plan = ClonePlan {
+            same_addresses: true,
+            standalone: false,
+            starts_after: 0,
+            writes_after: 20,
+            burst: 1,
+        };
+        let uploads = world.uploads.as_ref().expect("the script has a backup");
+        let mut clone = world.cluster.copy_server(uploads, 0, plan).expect("the server is intact");
+        // The backup ends in an empty epoch after that of the clone.
+        for _ in 0..2 {
+            world.crash(world.leader(), Death::Stop);
+            world.pass_with_store(Condition::Healthy, 3 * SECOND)?;
+        }
+        clone.starts_at = world.cluster.now;
+        world.backup().clone = Some(clone);
+        let claimed = |it: &Uploads| it.agent(Actor::Clone)?.status.zxid;
+        world.pass_until(|it| claimed(it).is_some())?;
+        assert!(claimed(world.backup()).is_some(), "the clone has found no proof");
+        // Its first write has a zxid before that epoch, and it cannot read the manifest again.
+        let interval_us = world.backup().interval_us();
+        world.pass_with_store(Condition::Gone, 8 * interval_us)?;
+        world.backup().clone.as_mut().expect("it has started").plan.writes_after = 0;
+        world.pass_with_store(Condition::Gone, SECOND)
+    };
+    let adjust = |plan: &mut Plan| {
+        (plan.faults_end, plan.work_end) = (25 * SECOND, 26 * SECOND);
+        plan.work.reap_interval_ms = 60_000;
+    };
+    Script { voters: 3, features: &[Feature::BackupFaults], tick_ms: 200, adjust, play }
+        .passes_with(&[Excuse::ClockJump]);
+}
+
+#[test]
+fn a_damaged_backup_is_rightly_reported_while_no_snapshot_fits_on_the_uploaders_disk() {
+    let play = |world: &mut World<'_>| {
+        world.pass_with_store(Condition::Healthy, SECOND)?;
+        world.cluster.plan.disk.space.total = 1 << 10;
+        world.pass_with_store(Condition::Healthy, SECOND)?;
+        // This verification is the operator's last action, so nothing else explains the alarm.
+        world.pass_until(|it| it.operator.is_some())?;
+        let uploads = world.backup();
+        let (store, catalog) = (uploads.store.clone(), Catalog::read(&uploads.objects).unwrap());
+        uploads.operator = Some(Box::pin(async move {
+            let newest = chains(&catalog.timelines[0]).pop().expect("a chain was uploaded");
+            let damage = Error::Conflict { timeline: 0 };
+            newest.record(&store, 1, (Method::Stream, 0), Some(&damage)).await.unwrap();
+            std::future::pending().await
+        }));
+        let mut uploads = world.uploads.take().expect("the script has a backup");
+        let result = world.poll_actor(&mut uploads, Actor::Operator);
+        world.uploads = Some(uploads);
+        result?;
+        world.checks.backup.damage_recorded_at = world.cluster.now;
+        let interval_us = world.backup().interval_us();
+        world.pass_with_store(Condition::Healthy, 50 * interval_us)?;
+        let problems = &world.backup().agent(Actor::Member(0)).expect("it runs").problems;
+        assert!(problems.contains_key(&Problem::NotRestorable), "{problems:?}");
+        Ok(())
+    };
+    let adjust = |plan: &mut Plan| {
+        (plan.faults_end, plan.work_end, plan.pause_scale) = (31 * SECOND, 32 * SECOND, 12);
+        plan.disk.space.retain = None;
+    };
+    let features = &[Feature::Uploads, Feature::SmallDisks];
+    Script { voters: 3, features, tick_ms: 500, adjust, play }.passes_with(&[Excuse::ClockJump]);
 }

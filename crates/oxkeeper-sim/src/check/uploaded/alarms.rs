@@ -167,8 +167,10 @@ impl BackupChecks {
                 let mut cause_at = store_at.max(hindered_at).max(ledger.healthy_since());
                 if problem == Problem::NotRestorable {
                     // A large first snapshot or repair takes many intervals, even on a healthy store.
-                    // `unfinished` catches an upload that never ends.
-                    cause_at = cause_at.max(self.needed_snapshot_part_at);
+                    // `unfinished` catches an upload that never ends. Neither can begin while the
+                    // snapshot does not fit on the uploader's disk.
+                    cause_at =
+                        cause_at.max(self.needed_snapshot_part_at).max(self.uploader_skipped_at);
                 }
                 if problem == Problem::Behind {
                     cause_at = cause_at.max(self.range_snapshot_part_at);

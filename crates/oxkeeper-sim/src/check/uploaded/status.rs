@@ -66,6 +66,11 @@ pub(super) struct FalseClaim {
 }
 
 impl BackupChecks {
+    /// Notes that the clone writes, which can make its claims of a zxid after `last` false.
+    pub fn clone_writes_after(&mut self, last: Zxid) {
+        self.true_claims.retain(|claim| claim.side != Side::Clone || claim.zxid <= last);
+    }
+
     /// Checks the status of an actor that has just run.
     pub(crate) fn check_status(
         &mut self,
