@@ -37,7 +37,7 @@ pub struct Wishes {
     pub features: BTreeSet<Feature>,
     /// The leader's disk hangs after the other faults if the run allows it, whatever the seed says.
     pub last_hang: bool,
-    /// The faults strike only a minority of the servers if the run allows it, whatever the seed says.
+    /// The faults strike only a minority if the run allows it, whatever the seed says.
     pub minority: bool,
     /// The seed draws neither grey faults nor a minority, which would replace most of its faults.
     pub no_grey_faults: bool,
