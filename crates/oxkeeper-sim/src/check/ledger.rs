@@ -8,6 +8,7 @@ use crate::check::clients::ClientChecks;
 use crate::check::delivery::Deliveries;
 use crate::check::excuses::{Excuse, Excuses, LastExcuse};
 use crate::check::leaders::Leaders;
+use crate::check::majority::Majority;
 use crate::check::members::Members;
 use crate::cluster::Cluster;
 use crate::net::ConnId;
@@ -35,13 +36,16 @@ pub struct Ledger {
     pub committed: Zxid,
     /// When a fault last began, ended or was in force, in µs.
     pub disturbed_at: u64,
+    /// Which servers the faults have spared.
+    pub majority: Majority,
     /// The limit of the product that has last delayed the service although nothing was wrong.
     pub hindered: LastExcuse,
     /// When a role or a link last ended because a queue was full, in µs.
     pub full_queue_at: Option<u64>,
     /// Whether a replaced leader has returned only after its successor was replaced too.
     pub have_pauses_overlapped: bool,
-    /// When each server last began to send or to receive a snapshot, in µs.
+    /// When each server last began to send or to receive a snapshot, or found that it needs one
+    /// because it cannot truncate its log, in µs.
     pub snapshot_at: BTreeMap<usize, u64>,
     /// The excuses of the run.
     pub excuses: Excuses,
@@ -64,7 +68,8 @@ impl Ledger {
     /// Creates the ledger of a run that has not begun.
     pub fn new(plan: &Plan, excuses: Excuses) -> Ledger {
         let members = Members::new(plan.ensemble.clone());
-        let mut ledger = Ledger { members, excuses, ..Ledger::default() };
+        let majority = Majority::new(plan.servers());
+        let mut ledger = Ledger { members, majority, excuses, ..Ledger::default() };
         ledger.clients.rules = plan.work.rules;
         ledger.clients.new_sessions = plan.features.new_sessions;
         ledger.clients.history.begins_with(plan.shape.last_zxid.unwrap_or_default());
@@ -79,13 +84,19 @@ impl Ledger {
     /// Whether a wait that began at `since` has lasted more than `limit` µs without a fault, and
     /// has no excuse.
     pub fn is_overdue(&self, now: u64, since: u64, limit: u64) -> bool {
-        since.max(self.disturbed_at) + limit < now
-            && !self.excuses.accept(self.hindered.since(now - limit))
+        self.has_lasted(now, since.max(self.disturbed_at), limit)
     }
 
-    /// The excuse for the end of a connection that the guard has closed in a shortage.
+    /// Whether a wait that began at `since` has lasted more than `limit` µs, and has no excuse.
+    pub fn has_lasted(&self, now: u64, since: u64, limit: u64) -> bool {
+        since + limit < now && !self.excuses.accept(self.hindered.since(now - limit))
+    }
+
+    /// The excuse for the end of a connection that the guard has closed in or after a refusal.
     pub fn guard_excuse(&self, conn: ConnId) -> Option<Excuse> {
-        let applies = self.closed_by_guard.contains(&conn) && self.clients.shortages.has_occurred();
+        let shortages = self.clients.shortages;
+        let applies = self.closed_by_guard.contains(&conn)
+            && (shortages.has_occurred() || shortages.has_lacked_logs);
         applies.then_some(Excuse::GuardCloses)
     }
 
