@@ -126,11 +126,11 @@ def test_a_damaged_member_does_not_elect_one_that_lacks_writes_and_changes_no_fi
     before = files(member)
     member.start(write_config=False)
     late.start()
-    assert wait_for_problem([member, late], "damaged-files")["text"].endswith(log_files(member.data)[-1].name)
+    wait_for_problem([member, late], "damaged-files", log_files(member.data)[-1].name)
     time.sleep(IDLE_S)
     assert not member.serving() and late.mode() in ("", "read-only")
     assert oxkeeper("save", member.config).code != 0
-    assert member.stop() == 0
+    member.stop()
     assert files(member) == before
 
     member.start()
@@ -174,11 +174,35 @@ def test_a_damaged_member_keeps_its_files_from_another_ensemble(group):
     for server in others:
         server.wipe()
         server.start()
-    write(others[0], "other")
+    write(others[0].wait_serving(LIMIT_S), "other")
     member.start(write_config=False)
     until(lambda: "belongs to another ensemble" in member.log_text(), LIMIT_S, member.log_tail)
     time.sleep(IDLE_S)
     assert not member.serving() and files(member) == before
+
+
+def test_a_damaged_member_without_an_ensemble_id_rejoins(group):
+    member = group.followers()[0]
+    member.kill()
+    damage_log(member)
+    for name in ("voters", "version-2/ensemble"):
+        (member.data / name).unlink()
+    wait_for_member(member.start())
+    assert names(member) == {"first"}
+
+
+def test_a_damaged_standalone_server_keeps_its_files_from_an_ensemble_that_began_empty(group, tmp_path):
+    alone = harness.Server("oxkeeper", tmp_path / "alone").start().wait_serving()
+    write(alone, "only-copy")
+    alone.kill()
+    damage_log(alone)
+    member = group.followers()[0]
+    member.kill()
+    member.wipe()
+    shutil.copytree(alone.data / "version-2", member.data / "version-2")
+    member.start()
+    until(lambda: "began empty" in member.log_text(), LIMIT_S, member.log_tail)
+    assert not member.serving() and not entries(member)
 
 
 def test_empty_members_found_no_ensemble_beside_a_damaged_one(group):

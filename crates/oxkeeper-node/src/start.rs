@@ -13,7 +13,7 @@ use oxkeeper_state::State;
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_storage::identity::{self, RecoveryRequest, Stored};
 use oxkeeper_storage::snapshot_reader::snapshot_files;
-use oxkeeper_storage::{ClosedDirectory, Dir, Disk, RollPolicy, StorageError};
+use oxkeeper_storage::{ClosedDirectory, Damage, Dir, Disk, RollPolicy, StorageError};
 use oxkeeper_zab::{IdentityAtStart, Membership};
 
 use crate::damaged::{DamagedStore, DiskQueue};
@@ -73,8 +73,8 @@ pub fn start<D: Disk>(
     settings: NodeSettings,
     now: Now,
 ) -> Result<Started<D>, StorageError> {
-    if let Some(epochs) = loaded.damage.as_ref().map(|damage| damage.epochs) {
-        return start_damaged(disk, loaded, epochs, settings, now);
+    if let Some(damage) = loaded.damage.clone() {
+        return start_damaged(disk, loaded, damage, settings, now);
     }
     let LoadedState {
         mut state,
@@ -163,7 +163,7 @@ pub fn start<D: Disk>(
 fn start_damaged<D: Disk>(
     disk: D,
     LoadedState { state, history, .. }: LoadedState,
-    epochs: Epochs,
+    Damage { epochs, has_standalone_logs, .. }: Damage,
     settings: NodeSettings,
     now: Now,
 ) -> Result<Started<D>, StorageError> {
@@ -173,6 +173,8 @@ fn start_damaged<D: Disk>(
     let fresh = EnsembleId(random());
     let stored = stored_identity(&disk, fresh, None)?;
     zab.members.identity = Some(IdentityAtStart { stored, fresh, recover: false });
+    // Without a tree, nothing else can prove that the data is older than the leader's ensemble.
+    zab.members.has_znodes = has_standalone_logs;
     let store = DiskQueue::Damaged(Box::new(DamagedStore {
         disk,
         settings: store,

@@ -35,6 +35,8 @@ pub struct Damage {
     pub epochs: Epochs,
     /// Whether `epochs.accepted` is the true acceptedEpoch.
     pub has_accepted_epoch: bool,
+    /// Whether there are logs, and all of them begin in epoch 0, as those of a standalone server do.
+    pub has_standalone_logs: bool,
 }
 
 impl Damage {
@@ -53,12 +55,14 @@ impl Damage {
         };
         let current = current_epoch(disk)?.unwrap_or(0).max(watermark);
         let accepted = EpochFiles::new(disk.clone()).accepted()?;
+        let newest_log = log_files(disk)?.pop();
         Ok(Some(Damage {
             file: file.rsplit('/').next().unwrap_or_default().to_owned(),
             description,
             epochs: Epochs { accepted: accepted.unwrap_or(0).max(current), current },
             // If an epoch file contradicts another file, either of the two may be wrong.
             has_accepted_epoch: accepted.is_some() && !matches!(error, StorageError::Epoch { .. }),
+            has_standalone_logs: newest_log.is_some_and(|(first, _)| first.epoch() == 0),
         }))
     }
 }

@@ -169,7 +169,6 @@ impl Core {
             // The files may be the only copy of the data. Peers would take epoch 0 for an empty
             // member, and might found an ensemble without that data.
             epochs = Epochs { accepted: epochs.accepted.max(1), current: epochs.current.max(1) };
-            config.members.has_znodes = true;
         }
         let has_transactions = Zxid::ZERO < history.last_zxid || history.lost_tail.is_some();
         let identities =

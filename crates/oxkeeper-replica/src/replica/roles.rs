@@ -339,21 +339,27 @@ impl Replica {
     /// example because the tree is still fuzzy.
     pub(super) fn read_only_from_ms(&self) -> Option<u64> {
         let waits = self.config.ensemble.read_only_mode && matches!(self.serving, Serving::No);
-        // An empty tree must not be shown in place of data that may exist elsewhere.
-        let lacks_data = |zab: &Zab| {
-            let members = zab.members();
-            zab.applied() <= Zxid::ZERO && (members.has_served() || !members.may_found)
-        };
-        let may_serve = waits && self.has_exact_tree() && !self.zab().is_some_and(lacks_data);
+        let may_serve = waits && self.has_exact_tree() && !self.lacks_data();
         let since_ms = self.times.looking_since_ms.filter(|_| may_serve)?;
         Some(since_ms + READ_ONLY_AFTER_MS.max(self.shared.settings.tick_ms))
     }
 
-    /// Times elections, and ends read-only mode when a leader is elected or the tree is fuzzy.
+    /// Whether the tree is empty although data may exist elsewhere. Clients must not see it then.
+    fn lacks_data(&self) -> bool {
+        self.zab().is_some_and(|zab| {
+            let members = zab.members();
+            let has_evidence = members.has_served() || !zab.voters_that_may_have_data().is_empty();
+            zab.applied() <= Zxid::ZERO && (has_evidence || !members.may_found)
+        })
+    }
+
+    /// Times elections, and ends read-only mode when a leader is elected or the tree is not fit.
     pub(super) fn note_election(&mut self, now: Now) {
         let Some(state) = self.zab().map(Zab::state) else { return };
         let is_elected = self.times.update(state, now.mono_ms, &self.shared.metrics);
-        if self.serving.is_read_only() && (is_elected || !self.has_exact_tree()) {
+        if self.serving.is_read_only()
+            && (is_elected || !self.has_exact_tree() || self.lacks_data())
+        {
             self.stop_serving(now);
         }
     }

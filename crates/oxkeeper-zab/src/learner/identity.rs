@@ -93,14 +93,17 @@ impl Learner {
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         let Some(theirs) = self.doubted(core).map(|theirs| theirs.id) else { return Ok(()) };
+        let held = match core.damaged {
+            Some(_) => "in damaged files".to_owned(),
+            None => format!("last zxid {}", core.marks.applied()),
+        };
         tracing::error!(
             "Refusing to follow server {}: its ensemble {theirs} began empty, and does not have \
-             this server's data (last zxid {}). This happens if new members are started before the \
+             this server's data ({held}). This happens if new members are started before the \
              server that has the data. This server keeps its data and does not serve. To give that \
              data to all members, run `oxkeeper recover` on this server. See \"Growing a standalone \
              server\" in the manual",
             self.serving_server(),
-            core.marks.applied()
         );
         core.save_identity(core.identities.confirmed_alone(), out);
         Err(Misbehaved::ForeignEnsemble { theirs, ours: core.identities.own.id })
