@@ -18,7 +18,10 @@ from compat.support.sessions import connect
 LIMIT_S = 60
 #: Longer than the periods of the purge, the preparation of epoch files and the check of the files.
 IDLE_S = 2.5
-SETTINGS = {"autopurge.purgeInterval": 1, "readonlymode.enabled": "true"}
+EPOCH_FILES = ("acceptedEpoch", "currentEpoch")
+#: With these, a server that has no quorum could change its files or show its tree.
+BUSY = {"autopurge.purgeInterval": 1, "readonlymode.enabled": "true"}
+with_busy_settings = pytest.mark.parametrize("group", [BUSY], ids=["busy"], indirect=True)
 
 
 def flip(path, offset):
@@ -84,8 +87,8 @@ def entries(server):
 
 
 @pytest.fixture
-def group(tmp_path):
-    started = harness.Ensemble(["oxkeeper"] * 3, tmp_path, SETTINGS).start()
+def group(tmp_path, request):
+    started = harness.Ensemble(["oxkeeper"] * 3, tmp_path, getattr(request, "param", None)).start()
     write(started.leader(), "first")
     for server in started:
         names(server)
@@ -117,6 +120,7 @@ def test_a_damaged_member_rejoins_and_keeps_its_old_files(group, damage):
     assert len(entries(member)) == 1
 
 
+@with_busy_settings
 def test_a_damaged_member_does_not_elect_one_that_lacks_writes_and_changes_no_file(group):
     leader, (member, late) = group.leader(), group.followers()
     late.kill()
@@ -166,6 +170,40 @@ def test_a_damaged_majority_waits_until_the_operator_recovers_as_the_manual_says
         assert names(server) == {"first"}
 
 
+def test_a_majority_with_damaged_epoch_files_loses_no_write_by_the_steps_of_the_manual(group):
+    leader, (member, late) = group.leader(), group.followers()
+    late.kill()
+    write(leader, "second")
+    group.kill_all()
+    for server in (leader, member):
+        damage_epoch(server)
+        assert "acceptedEpoch: it contains" in " ".join(oxkeeper("check", server.config).text.split())
+    for server in group:
+        server.start()
+    wait_for_problem(group, "damaged-majority")
+    unconfirmed = oxkeeper("recover", late.config)
+    rows = [line.split() for line in unconfirmed.text.splitlines()]
+    assert unconfirmed.code != 0 and [row[-2:] for row in rows if row[2:3] == ["damaged"]] == [["-", "-"]] * 2, rows
+    group.kill_all()
+    for file in [server.data / "version-2" / name for server in (leader, member) for name in EPOCH_FILES]:
+        file.rename(file.with_name(f"old-{file.name}"))
+    for server in group:
+        server.start()
+    assert [names(server) for server in group] == [{"first", "second"}] * 3
+
+
+def test_a_member_that_has_lost_its_promise_names_the_voter_that_it_waits_for(tmp_path):
+    group = harness.Ensemble(["oxkeeper"] * 5, tmp_path, {"initLimit": 1000}).start()
+    member, absent = group.followers()[:2]
+    member.kill()
+    absent.kill()
+    damage_epoch(member)
+    member.start()
+    wait_for_problem(group, "member-not-serving", f"also waits for an answer from server {absent.sid}")
+    absent.start()
+    wait_for_member(member)
+
+
 def test_a_damaged_member_keeps_its_files_from_another_ensemble(group):
     group.kill_all()
     member, *others = group
@@ -205,6 +243,7 @@ def test_a_damaged_standalone_server_keeps_its_files_from_an_ensemble_that_began
     assert not member.serving() and not entries(member)
 
 
+@with_busy_settings
 def test_empty_members_found_no_ensemble_beside_a_damaged_one(group):
     group.kill_all()
     member, *others = group

@@ -46,7 +46,7 @@ impl Situation {
             .or_else(|| unseen_leader(servers))
             .or_else(|| refused_leader(servers))
             .or_else(|| on_loopback(servers))
-            .or_else(|| damaged_majority(config?, servers))
+            .or_else(|| damaged_majority(config, servers))
             .or_else(|| empty_members(config, servers))
     }
 }
@@ -269,15 +269,18 @@ fn is_damaged(server: &Server) -> bool {
     server.reported().damaged_file.is_some()
 }
 
-fn damaged_majority(config: &EnsembleConfig, servers: &[Server]) -> Option<Situation> {
-    let ids = Vec::from_iter(servers.iter().filter(|it| is_damaged(it)).filter_map(|it| it.id));
-    let fact = format!("the files of {} are damaged", server_list(&ids));
-    (!ids.is_empty() && !config.is_quorum(|id| !ids.contains(&id))).then(|| Situation {
+fn damaged_majority(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Situation> {
+    let damaged = servers.iter().find(|it| is_damaged(it))?;
+    let lost = servers.iter().filter(|it| it.reported().lost_tail).filter_map(|it| it.id);
+    let ids = Vec::from_iter(lost);
+    let fact = format!("the files of {} are damaged or incomplete", server_list(&ids));
+    let is_blocked = prevent_quorum(&ids, damaged, config) && !servers.iter().any(Server::leads);
+    is_blocked.then(|| Situation {
         kind: Kind::DamagedMajority,
         summary: format!("No leader can be elected: {fact}, and the others are no quorum."),
         evidence: format!("{fact}, so too few members can vote"),
-        advice: "The files are untouched, and may hold the only copy of acknowledged writes. See \
-                 \"A member has damaged files\" in the manual"
+        advice: "The damaged files are untouched, and may hold the only copy of acknowledged \
+                 writes. See \"A member has damaged files\" in the manual"
             .to_owned(),
     })
 }
@@ -291,7 +294,7 @@ fn empty_members(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<
     let verb = if empty.len() == 1 { "is" } else { "are" };
     let fact = format!("{} {verb} empty", server_list(&empty));
     let survivor = survivor(servers.iter());
-    if let Some(survivor) = survivor.filter(|it| prevent_quorum(&empty, it, config, servers)) {
+    if let Some(survivor) = survivor.filter(|it| prevent_quorum(&empty, it, config)) {
         return Some(Situation {
             kind: Kind::LostMajority,
             summary: format!("A majority has lost its data: {fact}, so there is no quorum."),
@@ -317,19 +320,12 @@ fn empty_members(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<
     Some(Situation { kind: Kind::EmptyMembers, summary, evidence: fact, advice })
 }
 
-/// Whether the members that are not `empty` are too few for a quorum.
-fn prevent_quorum(
-    empty: &[ServerId],
-    survivor: &Server,
-    config: Option<&EnsembleConfig>,
-    servers: &[Server],
-) -> bool {
-    match (config, &survivor.reported().voters[..]) {
-        (Some(config), _) => !config.is_quorum(|id| !empty.contains(&id)),
-        // Release 0.2.0 does not list the voters, so the named servers stand for them.
-        (None, []) => servers.len() < 2 * empty.len(),
-        (None, voters) => voters.len() <= 2 * voters.iter().filter(|id| empty.contains(id)).count(),
-    }
+/// Whether the voters without `ids` are no quorum. `witness` lists them if `config` is unknown.
+fn prevent_quorum(ids: &[ServerId], witness: &Server, config: Option<&EnsembleConfig>) -> bool {
+    let voters = &witness.reported().voters;
+    let lost = voters.iter().filter(|id| ids.contains(id)).count();
+    let is_half = lost > 0 && voters.len() <= 2 * lost;
+    config.map_or(is_half, |config| !config.is_quorum(|id| !ids.contains(&id)))
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use crate::error::{LogProblem, SnapshotProblem, StorageError};
 use crate::installation::ADOPTING;
 use crate::load::remove_temporary;
 use crate::log_reader::log_files;
-use crate::snapshot_reader::{Discard, read_snapshot, snapshot_files};
+use crate::snapshot_reader::{Discard, looks_valid, read_snapshot, snapshot_files};
 use crate::snapshot_writer::CompleteSnapshot;
 use crate::{MAX_RECORD_BYTES, identity, log_file, names, pairing, set_aside, snapshot_writer};
 
@@ -40,14 +40,15 @@ pub struct Damage {
 }
 
 impl Damage {
-    /// Returns `None` unless `error`, which has stopped a load of `disk`, shows damage.
+    /// Returns `None` unless `error`, which has stopped a load of `disk`, shows damage. Fails if
+    /// a later release may have written the files.
     pub(crate) fn of<D: Disk>(
         disk: &D,
         error: &StorageError,
     ) -> Result<Option<Damage>, StorageError> {
         let Some((file, description)) = describe(error) else { return Ok(None) };
-        if has_newer_format(disk)? {
-            return Ok(None);
+        if let Some(file) = file_in_newer_format(disk)? {
+            return Err(StorageError::NewerFormat { file });
         }
         let watermark = match acknowledged::read(disk)? {
             Found::Intact(watermark) => watermark.epoch,
@@ -88,34 +89,40 @@ fn describe(error: &StorageError) -> Option<(&str, String)> {
         }
         StorageError::NoSnapshot { directory, log } => (
             ALL_SNAPSHOTS,
-            format!("{directory} has no valid snapshot, but {log} has transactions"),
+            format!(
+                "{directory} has no valid snapshot, but {log} has transactions. Only a directory \
+                 of ZooKeeper 3.4 that never had one needs snapshot.trust.empty=true instead"
+            ),
         ),
         StorageError::Epoch { file, problem } => (file, format!("{file}: {problem}")),
         _ => return None,
     })
 }
 
-/// Whether the newest log or snapshot has a later version, or the snapshot has unknown sections.
-fn has_newer_format<D: Disk>(disk: &D) -> Result<bool, StorageError> {
+/// Returns the path of the newest log or snapshot if it has a later version, or unknown sections.
+fn file_in_newer_format<D: Disk>(disk: &D) -> Result<Option<String>, StorageError> {
     let is_newer = |found: &[u8], known: &[u8]| {
         found.starts_with(&known[..4]) && &known[..MAGIC_AND_VERSION] < found
     };
     if let Some((_, name)) = log_files(disk)?.last()
         && is_newer(&read_small(disk, Dir::Logs, name, MAGIC_AND_VERSION)?, &log_file::HEADER)
     {
-        return Ok(true);
+        return Ok(Some(disk.path(Dir::Logs, name)));
     }
-    let Some((_, name)) = snapshot_files(disk)?.into_iter().next() else { return Ok(false) };
-    match read_snapshot(disk, &name, &mut Discard, MAX_RECORD_BYTES) {
-        Err(StorageError::Snapshot { problem, .. }) => Ok(match problem {
+    let Some((_, name)) = snapshot_files(disk)?.into_iter().next() else { return Ok(None) };
+    let is_unknown = match read_snapshot(disk, &name, &mut Discard, MAX_RECORD_BYTES) {
+        Err(StorageError::Snapshot { problem, .. }) => match problem {
             SnapshotProblem::Header { magic, version } => {
                 let found = [magic.to_be_bytes(), version.to_be_bytes()].concat();
                 is_newer(&found, &snapshot_writer::HEADER)
             }
-            problem => matches!(problem, SnapshotProblem::Sections { .. }),
-        }),
-        read => read.map(|_| false),
-    }
+            // Every section ends with a marker. Bytes without one are no section.
+            SnapshotProblem::Sections { .. } => looks_valid(disk, &name)?,
+            _ => false,
+        },
+        read => read.map(|_| false)?,
+    };
+    Ok(is_unknown.then(|| disk.path(Dir::Snapshots, &name)))
 }
 
 /// The leader's history that takes the place of a damaged one.

@@ -293,6 +293,16 @@ pub enum StorageError {
         /// The oldest log file with a record.
         log: String,
     },
+    /// A member cannot load its files, and does not take them for damaged.
+    #[error(
+        "{file} has a later version or unknown sections, so this release cannot load it. If a \
+         later release has written it, start that release. Otherwise the file is damaged. \
+         {REPLACE_MEMBER_DATA}"
+    )]
+    NewerFormat {
+        /// Path of the log or snapshot.
+        file: String,
+    },
     /// An epoch file contradicts the history.
     #[error(
         "{file}: {problem}. The file may be damaged, or come from another server or an older \

@@ -41,9 +41,4 @@ impl Damaged {
         self.pause_ms = (2 * self.pause_ms).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
         self.retry_at_ms = now_ms + self.pause_ms;
     }
-
-    /// Whether the last attempt to replace the files has found no room.
-    pub fn lacks_room(&self) -> bool {
-        self.pause_ms > 0
-    }
 }

@@ -15,7 +15,7 @@ use oxkeeper_data_files::progress::NoProgress;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::verdict::{End, Evidence, MAY_BE_A_COPY, MissingLogs, Verdict};
-use oxkeeper_storage::{MAX_RECORD_BYTES, ReadOnlyDisk};
+use oxkeeper_storage::{ClosedDirectory, MAX_RECORD_BYTES, ReadOnlyDisk, StorageError};
 
 use crate::Finding;
 use crate::text::quote;
@@ -25,8 +25,8 @@ const OF: &str = "data";
 /// or purging the log during the first.
 const REREAD_PAUSE: Duration = Duration::from_millis(200);
 
-/// Checks the checksums and the continuity of the logs since the newest snapshot, and that the
-/// snapshot and the last acknowledged transaction exist. Returns `None` if there are no logs yet.
+/// Checks the checksums and the continuity of the logs since the newest snapshot, the epoch files,
+/// and that the snapshot and the last acknowledged transaction exist. Returns `None` if there are no logs yet.
 pub fn check(config: &ServerConfig) -> Option<Finding> {
     let result = read(config).or_else(|_| {
         sleep(REREAD_PAUSE);
@@ -59,7 +59,8 @@ fn read(config: &ServerConfig) -> Result<usize, Finding> {
             return Err(unreadable(format!("cannot list {}: {error}", directory.display())));
         }
     }
-    let evidence = evidence(config);
+    let disk = open(config);
+    let evidence = disk.as_ref().and_then(|disk| Evidence::read(disk, MAX_RECORD_BYTES).ok());
     let snapshot = files::newest(Kind::Snapshot, snapshot_dir).ok();
     let snapshot = snapshot.and_then(|path| Kind::Snapshot.zxid(&path));
     let logs: Vec<PathBuf> = match log_dir.is_dir() {
@@ -108,6 +109,13 @@ fn read(config: &ServerConfig) -> Result<usize, Finding> {
         ));
     }
     let last = last.unwrap_or(Zxid::ZERO);
+    if let Some(disk) = disk.filter(|_| config.quorum.is_some())
+        && let Err(StorageError::Epoch { file, problem }) =
+            ClosedDirectory::new(disk).load_epochs(last)
+    {
+        let remedy = "see \"A member has damaged files\" in the manual";
+        return Err(Finding::problem(OF, format!("{file}: {problem}"), remedy));
+    }
     let end = End { has_snapshot: snapshot.is_some(), last, stranded: None };
     let loss = match evidence.map(|it| it.verdict(end)) {
         Some(Verdict::Lost { to, logs }) => judge_loss(config, last, to, logs),
@@ -116,13 +124,13 @@ fn read(config: &ServerConfig) -> Result<usize, Finding> {
     loss.map_or(Ok(logs.len() - first), Err)
 }
 
-/// Reads the small files that show how far the history once reached.
-fn evidence(config: &ServerConfig) -> Option<Evidence> {
+/// Opens the directories for reading their small files.
+fn open(config: &ServerConfig) -> Option<ReadOnlyDisk> {
     let data = &config.data;
     // A start creates a missing directory, and then finds none of these files in it.
     let data_dir = if data.snapshot_dir().is_dir() { &data.data_dir } else { &data.log_dir };
     let log_dir = if data.txn_log_dir().is_dir() { &data.log_dir } else { &data.data_dir };
-    Evidence::read(&ReadOnlyDisk::open(data_dir, log_dir).ok()?, MAX_RECORD_BYTES).ok()
+    ReadOnlyDisk::open(data_dir, log_dir).ok()
 }
 
 /// Says what the next start does about a history that ends at `last`, but once reached `to`.

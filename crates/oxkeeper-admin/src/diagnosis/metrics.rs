@@ -12,7 +12,7 @@ use crate::problem::{Kind, Problem};
 pub(super) fn lost_tail(server: &Server) -> Option<Problem> {
     if let Some(file) = &server.reported().damaged_file {
         let text = format!("its data files are damaged, and its load has stopped at {file}");
-        let advice = "It sets them aside and rejoins once the others have a leader. Check its disk";
+        let advice = "It rejoins by itself if the other voters can elect a leader. Check its disk";
         return Some(Problem::of(server, Kind::DamagedFiles, text).advise(advice));
     }
     let is_counted = server.metrics.count("lost_tail").is_some_and(|count| count > 0);

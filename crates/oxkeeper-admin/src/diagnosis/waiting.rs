@@ -46,9 +46,10 @@ pub(super) fn problem(server: &Server, servers: &[Server]) -> Problem {
             clause("It has no vote from", &missing),
             clause("It does not count the vote of the emptied", &emptied)
         ),
-        (WaitsFor::Election, _) => {
-            "it has no vote, and is waiting for a leader with a quorum of other voters".to_owned()
-        }
+        (WaitsFor::Election { awaited }, _) => format!(
+            "it has no vote, and is waiting for a leader with a quorum of other voters{}",
+            clause("For up to initLimit, it also waits for an answer from", &awaited)
+        ),
         (WaitsFor::Leader { server }, _) => {
             format!("it is waiting for its leader, server {server}")
         }

@@ -90,6 +90,9 @@ fn damaged(directory: &impl Display, error: &StorageError) -> Error {
              oxkeeper.acceptLostTail=true and run this command again. The missing transactions \
              are then lost."
         }
+        StorageError::Epoch { .. } => {
+            "Its logs and snapshots are intact. See \"A member has damaged files\" in the manual."
+        }
         _ => {
             "Run this command on another member that still has its data. If there is none, see \
              \"A damaged log\" in the manual, or restore a backup."

@@ -60,7 +60,7 @@ section! {
     "snapshot.trust.empty" Property Switch "false" "" Used
         "If true, the server starts from transaction logs although there is no snapshot, which \
          can be necessary once after an upgrade from Apache ZooKeeper 3.4. If false, it treats a \
-         missing snapshot as data loss and refuses to start.";
+         missing snapshot as damage, and does not use those logs.";
     "serializeLastProcessedZxid.enabled" Property Switch "true" "" Used
         "If true, each snapshot records the zxid of its last transaction. The AdminServer \
          commands `snapshot` and `restore` fail without it.";

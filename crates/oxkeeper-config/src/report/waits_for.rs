@@ -37,7 +37,11 @@ pub enum WaitsFor {
         emptied: Vec<ServerId>,
     },
     /// It has no vote, and has not found a leader that a quorum of the voters confirms.
-    Election,
+    Election {
+        /// The voters without a connection that it also waits for, because it has lost an epoch.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        awaited: Vec<ServerId>,
+    },
     /// It knows its leader, and is connecting to it or being synchronized.
     Leader {
         /// The leader's `myid`.

@@ -214,7 +214,7 @@ fn with_snapshots(disk: &MemDisk) -> Started<MemDisk> {
     server
 }
 
-fn purge(server: &Started<MemDisk>) {
+fn purge(server: &mut Started<MemDisk>) {
     let mut job = server.store.open().unwrap().purger().job(3);
     while job.step(1).unwrap() == PurgeStep::More {}
 }
@@ -222,9 +222,9 @@ fn purge(server: &Started<MemDisk>) {
 #[test]
 fn a_purge_keeps_the_files_that_a_start_needs() {
     let disk = MemDisk::new("d");
-    let server = with_snapshots(&disk);
+    let mut server = with_snapshots(&disk);
     let before = names(&disk, "snapshot.").len();
-    purge(&server);
+    purge(&mut server);
     assert!(before > 3, "{before}");
     assert_eq!(names(&disk, "snapshot.").len(), 3);
     drop(server);
@@ -238,9 +238,9 @@ fn a_truncation_between_two_purges_leaves_a_loadable_history() {
     let disk = MemDisk::new("d");
     let mut server = with_snapshots(&disk);
     let truncate = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
-    purge(&server);
+    purge(&mut server);
     run(&mut server, vec![truncate]).unwrap();
-    purge(&server);
+    purge(&mut server);
     drop(server);
     // The truncation was refused, because it needs an older snapshot that was purged.
     let loaded = load_state(&disk, &store_settings().load, &|_| {}).unwrap();

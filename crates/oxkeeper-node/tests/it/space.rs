@@ -47,7 +47,7 @@ impl Server {
     fn start(disk: &MemDisk, purge_retain: Option<usize>) -> Result<Server, StorageError> {
         let mut settings = StoreSettings { purge_retain, ..store_settings() };
         settings.roll.snap_count = 100_000;
-        let started = server_with(disk, None, settings)?;
+        let mut started = server_with(disk, None, settings)?;
         let (disk, acknowledged) = (disk.clone(), started.store.open().unwrap().appended().0);
         Ok(Server { started, disk, level: Level::Normal, acknowledged, is_starved: false })
     }

@@ -131,8 +131,6 @@ struct Role {
     /// The last acknowledged transaction, if it is missing from the log. The member then has no
     /// vote until a leader has synchronized it.
     lost_tail: Option<Zxid>,
-    /// See [`Zab::is_damaged`].
-    is_damaged: bool,
     identity: Identity,
     /// This member leads or follows a quorum.
     in_quorum: bool,
@@ -508,7 +506,6 @@ fn look(replica: &Replica, io: &IoHandles) -> Role {
         elections: zab.map_or(0, |zab| zab.elections()),
         refused_newer_histories: zab.map_or(0, |zab| zab.refused_newer_histories()),
         lost_tail: zab.and_then(|zab| zab.lost_tail()),
-        is_damaged: zab.is_some_and(Zab::is_damaged),
         identity: zab.map(Identity::of).unwrap_or_default(),
         expiry_start_ms: replica.expiry_start_ms(),
         in_quorum: zab.is_some_and(Zab::serving),

@@ -93,7 +93,7 @@ fn a_refusal_says_where_and_what_and_what_to_do() {
         }
         assert_eq!(refusal(name).exit_code(), 1);
     };
-    check("mid_crc", &["log.1", "byte 5132", "checksum", "move this member's"]);
+    check("mid_crc", &["log.1", "byte 5132", "checksum", "sets damaged files aside"]);
     check("mid_len_huge", &["log.1", "byte 5132", "2147483647", "limit 2097150"]);
     check("mid_len_minus1", &["log.1", "-1 bytes"]);
     check("tail_log_half_header", &["log.100", "8 bytes", "move the file away"]);

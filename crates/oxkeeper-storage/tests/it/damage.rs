@@ -142,8 +142,18 @@ fn disk_errors_and_newer_formats_still_stop_the_start() {
     for (nth, harm) in harms.into_iter().enumerate() {
         let disk = member(false);
         harm(&disk);
-        assert!(start(&disk).is_err(), "harm {nth}");
+        let is_newer = matches!(start(&disk).err().unwrap(), StorageError::NewerFormat { .. });
+        assert_eq!(is_newer, (1..=3).contains(&nth), "harm {nth}");
     }
+}
+
+#[test]
+fn zeros_after_a_snapshot_are_damage_and_no_newer_format() {
+    let disk = member(false);
+    let mut bytes = disk.bytes(Dir::Snapshots, SNAPSHOT).unwrap();
+    bytes.resize(4096, 0);
+    disk.put(Dir::Snapshots, SNAPSHOT, &bytes);
+    assert!(start(&disk).unwrap().damage.is_some());
 }
 
 #[test]

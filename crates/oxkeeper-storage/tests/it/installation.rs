@@ -100,7 +100,7 @@ fn an_older_snapshot_is_taken_only_if_the_log_leads_past_the_newer_one() {
         };
         assert_eq!((*zxid, *base, *reached, *next), (z(4, 100), z(1, 2), z(1, 5), None));
         let text = error.to_string();
-        for word in ["snapshot.400000064", "0x400000064", "0x100000005", "Restore", "keep"] {
+        for word in ["snapshot.400000064", "0x400000064", "0x100000005", "restore", "aside"] {
             assert!(text.contains(word), "{text}");
         }
         assert!(!text.contains("delete"), "{text}");

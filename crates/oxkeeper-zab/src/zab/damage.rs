@@ -1,5 +1,7 @@
 //! Queries about a member whose files are damaged.
 
+use oxkeeper_proto::ServerId;
+
 use super::Zab;
 
 impl Zab {
@@ -8,8 +10,17 @@ impl Zab {
         self.core.damaged.is_some()
     }
 
-    /// Whether the last attempt to replace the damaged files has found no room on the disk.
+    /// Whether this server pauses because the leader's snapshot did not fit on its disk.
     pub fn lacks_room(&self) -> bool {
-        self.core.damaged.is_some_and(|damaged| damaged.lacks_room())
+        self.core.damaged.is_some_and(|damaged| self.core.now_ms < damaged.retry_at_ms)
+    }
+
+    /// The silent voters that may count a promise which this server has lost. It joins no leader
+    /// until they have answered, or until `initLimit` has passed since its start.
+    pub fn voters_that_may_hold_a_promise(&self) -> Vec<ServerId> {
+        let waits = self.core.damaged.is_some_and(|it| self.core.now_ms < it.promise_ends_ms);
+        let mut missing = if waits { self.missing_voters() } else { Vec::new() };
+        missing.retain(|id| !self.election.is_connected(*id));
+        missing
     }
 }

@@ -93,10 +93,11 @@ fn without_room_a_damaged_member_asks_for_the_tree_ever_more_rarely() {
         server.input(Input::Reloaded(history(Damage::History)));
         assert_eq!(server.zab.next_timeout(), Some(server.now + pause_ms));
         server.timeout();
+        assert!(!server.zab.lacks_room());
     }
     synchronize(&mut server);
     server.input(Input::DamagedReplaced(2));
-    assert!(!server.zab.lacks_room());
+    assert!(!server.zab.is_damaged());
 }
 
 /// Server 5 may be a prospective leader that has counted the lost promise. If this member helped

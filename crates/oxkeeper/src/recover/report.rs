@@ -36,7 +36,7 @@ pub struct Recovery {
 struct Member {
     id: Option<ServerId>,
     address: Option<String>,
-    /// A mode of `srvr`, `not serving`, `stopped`, `no answer` or `address unknown`.
+    /// A mode of `srvr`, `damaged`, `not serving`, `stopped`, `no answer` or `address unknown`.
     state: String,
     ensemble_id: Option<String>,
     last_zxid: Option<HexZxid>,
@@ -45,8 +45,11 @@ struct Member {
 
 impl Member {
     fn of(server: &Server, ensemble_id: Option<&str>) -> Member {
+        let is_damaged = server.report.as_ref().is_some_and(|it| it.damaged_file.is_some());
+        let znodes = server.report.as_ref().map(|report| report.znodes).or(server.summary.znodes);
         let state = match server.mode() {
             Some(mode) => mode.name(),
+            None if is_damaged => "damaged",
             None if answers(server) => "not serving",
             None if server.address.is_some() => "no answer",
             None => "address unknown",
@@ -57,7 +60,7 @@ impl Member {
             state: state.to_owned(),
             ensemble_id: ensemble_id.map(str::to_owned),
             last_zxid: zxid_of(server).map(HexZxid),
-            znodes: server.report.as_ref().map(|report| report.znodes).or(server.summary.znodes),
+            znodes: znodes.filter(|_| !is_damaged),
         }
     }
 

@@ -72,7 +72,7 @@ impl View<'_> {
             FileState::MissingDirectory => Some(DataFiles::MissingDirectory),
             FileState::NoAccess => Some(DataFiles::NoAccess),
         };
-        evidence.log_directory_missing = !self.role.is_damaged
+        evidence.log_directory_missing = !self.role.identity.is_damaged
             && self.role.lost_tail.is_some_and(|zxid| zxid.counter() == Zxid::COUNTER_END);
         evidence.data_files_saved_again_ms =
             files.saved_again.map(|at| at.elapsed().as_millis() as u64);

@@ -23,6 +23,7 @@ pub(super) struct Identity {
     refused_without_id: Vec<ServerId>,
     overruled: bool,
     recovery_dropped: bool,
+    pub is_damaged: bool,
 }
 
 impl Identity {
@@ -37,10 +38,11 @@ impl Identity {
             refused_without_id: zab.refused_without_id(),
             overruled: zab.is_overruled(),
             recovery_dropped: zab.has_dropped_recovery(),
+            is_damaged: zab.is_damaged(),
         }
     }
 
-    /// Why a member that does not serve is not ready, if the reason is its identity. One line.
+    /// Why a member that does not serve is not ready, if the reason is its data. One line.
     pub fn why_not_ready(&self) -> Option<String> {
         if let Some(leader) = self.refused_without_id.first() {
             return Some(format!(
@@ -56,6 +58,11 @@ impl Identity {
         if self.recovering {
             let text = "this server is recovering the ensemble from its own data, and is waiting \
                         for a majority of the members to join";
+            return Some(text.to_owned());
+        }
+        if self.is_damaged && self.foreign_members.is_empty() {
+            let text = "this server's data files are damaged, and it is waiting for a leader's \
+                        data. Run `oxkeeper status`";
             return Some(text.to_owned());
         }
         let other = &self.foreign_members.first()?.ensemble_id;
@@ -131,7 +138,7 @@ impl View<'_> {
         }
         details.backup_problems = (inspector.backup.as_ref())
             .map(|backup| backup.problems().keys().map(|kind| kind.name().to_owned()).collect());
-        details.damaged_file = inspector.damaged_file.clone().filter(|_| role.is_damaged);
+        details.damaged_file = inspector.damaged_file.clone().filter(|_| role.identity.is_damaged);
         details.transfer.clone_from(&role.transfer);
         details.recovery_dropped = role.identity.recovery_dropped;
         let check = inspector.backup_check.as_ref().filter(|_| !role.in_quorum);

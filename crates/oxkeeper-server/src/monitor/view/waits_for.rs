@@ -25,7 +25,9 @@ pub(super) fn of_member(zab: &Zab) -> Option<WaitsFor> {
             WaitsFor::Followers { missing: zab.missing_voters() }
         }
         Some(server) => WaitsFor::Leader { server },
-        None if !zab.has_vote() => WaitsFor::Election,
+        None if !zab.has_vote() => {
+            WaitsFor::Election { awaited: zab.voters_that_may_hold_a_promise() }
+        }
         None if !servers.is_empty() => WaitsFor::Data { servers },
         None if is_empty && !zab.members().may_found => WaitsFor::Pods,
         None => WaitsFor::Votes { missing: zab.missing_voters(), emptied: zab.emptied_voters() },
