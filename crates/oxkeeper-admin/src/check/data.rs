@@ -26,7 +26,8 @@ const OF: &str = "data";
 const REREAD_PAUSE: Duration = Duration::from_millis(200);
 
 /// Checks the checksums and the continuity of the logs since the newest snapshot, the epoch files,
-/// and that the snapshot and the last acknowledged transaction exist. Returns `None` if there are no logs yet.
+/// and that the snapshot and the last acknowledged transaction exist. Returns `None` if there are
+/// no logs yet.
 pub fn check(config: &ServerConfig) -> Option<Finding> {
     let result = read(config).or_else(|_| {
         sleep(REREAD_PAUSE);

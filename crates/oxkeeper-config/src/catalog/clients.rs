@@ -63,8 +63,8 @@ section! {
          connections. With 0, there is no limit.";
     "jute.maxbuffer" Process Number {max_buffer} "bytes" Used
         "Limits the size of a request in bytes, and with it the data of a znode. Members may have \
-         different values, but a write must also fit into the leader's limit for a transaction. Use \
-         at least this value on clients that read large znodes.";
+         different values, but a write must also fit into the leader's limit for a transaction. \
+         Use at least this value on clients that read large znodes.";
     "jute.maxbuffer.extrasize" Property Number "" "bytes" Used
         "Sets how many bytes longer than `jute.maxbuffer` a transaction may be. A write that \
          needs more fails with BadArguments. The default is the value of `jute.maxbuffer`, and \
