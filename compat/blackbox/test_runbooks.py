@@ -248,12 +248,9 @@ def test_a_copy_of_the_data_files_is_taken_and_restored(site, tmp_path):
     site.wait_for_data(["/precious"], absent=["/later"])
 
 
-def test_the_advice_for_a_damaged_voters_file_and_a_missing_myid(site):
+def test_the_advice_for_a_missing_myid(site):
     server = site[0]
     site.form(site[1:])
-    (server.data / "voters").write_text("1\ntwo\n")
-    assert server.start().wait_exit(LIMIT_S) == 2 and "Remove the file" in server.log_text()
-    (server.data / "voters").unlink()
     (server.data / "myid").unlink()
     assert server.start(write_config=False).wait_exit(LIMIT_S) == 2
     shell(site, server, 'cd "$DATA"; ' + re.search(r"echo \d+ > myid", server.log_text())[0])

@@ -138,7 +138,10 @@ def write(server, *pairs):
 def test_a_member_with_other_data_is_found(run, tmp_path):
     """Two histories of the same length are put into one ensemble: no synchronization notices."""
     server = harness.standalone("oxkeeper", tmp_path / "both").start().wait_serving()
-    write(server, ("/same", b""))
+    server.stop()
+    # A leader replaces a history of epoch 0, so these continue epoch 1.
+    (server.data / "version-2/snapshot.0").rename(server.data / "version-2/snapshot.100000000")
+    write(server.start().wait_serving(), ("/same", b""))
     server.stop()
     for name, data in (("one", b"1"), ("other", b"2")):
         shutil.copytree(server.data, tmp_path / name / "data")

@@ -252,7 +252,7 @@ impl Turn {
         let (name, what) = match kind {
             // A damaged server saves no promise, so its ACKEPOCH must be one that does not count.
             PacketKind::AckEpoch if disk.damage.is_some() => {
-                let counts = packet.data != Some(ack_epoch_data(None).into());
+                let counts = packet.data != Some(ack_epoch_data(None));
                 counts.then(|| ("ACKEPOCH".to_owned(), "its files are damaged".to_owned()))?
             }
             PacketKind::AckEpoch if disk.accepted < *announced => {
