@@ -135,7 +135,7 @@ pub fn all() -> Vec<Scope> {
             disks: BEHIND,
             begin: Begin::Serving(TWO_AND_THREE),
             bounds: with_damage(bounds(22, 1, 1, 1, 3)),
-            short_depth: 12,
+            short_depth: 11,
         },
         Scope {
             name: "promise",
