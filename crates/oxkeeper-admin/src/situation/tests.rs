@@ -23,6 +23,7 @@ fn ensemble(members: &str) -> Ensemble {
             server_id: Some(id),
             mode,
             in_quorum: role != "idle",
+            voters: (1..).take(members.split(", ").count()).collect(),
             zxid: zxid.map(HexZxid),
             ensemble_id: (of != "-").then(|| of.to_owned()),
             ..Report::default()
@@ -85,6 +86,16 @@ fn a_majority_is_one_of_the_voters_and_not_of_the_named_servers() {
     let mut found = ensemble("idle 4 a, idle 0 -, idle 0 -");
     found.servers[0].report.as_mut().unwrap().voters = vec![1, 2, 3, 4, 5];
     assert_eq!(Overview::of(&found).situation, Some(Kind::EmptyMembers));
+}
+
+#[test]
+fn members_without_a_vote_are_a_damaged_majority_only_if_the_others_are_no_quorum() {
+    let mut found = ensemble("idle 4 a, idle 4 a, idle 4 a");
+    let report = found.servers[0].report.as_mut().unwrap();
+    (report.damaged_file, report.lost_tail) = (Some("log.1".to_owned()), true);
+    assert_eq!(Overview::of(&found).situation, None);
+    found.servers[1].report.as_mut().unwrap().lost_tail = true;
+    assert_eq!(Overview::of(&found).situation, Some(Kind::DamagedMajority));
 }
 
 #[test]
