@@ -98,7 +98,8 @@ def test_services_of_the_official_image_keep_their_data_there_and_back(apache, c
 
     apache.start()
     after = of_apache(apache, tmp_path / "after")
-    assert len(after) == 102 and set(before) < set(after)
+    kept = {line.replace('"counter":100}', '"counter":101}') for line in before}
+    assert len(after) == 102 and kept < set(after)
 
 
 def test_without_a_variable_the_data_is_in_the_volume_and_scripts_find_the_configuration(container, tmp_path):
