@@ -353,7 +353,8 @@ impl Replica {
         })
     }
 
-    /// Times elections, and ends read-only mode when a leader is elected or the tree is not fit.
+    /// Times elections. Ends read-only mode when a leader is elected, or when the tree is fuzzy or
+    /// lacks data that may exist elsewhere.
     pub(super) fn note_election(&mut self, now: Now) {
         let Some(state) = self.zab().map(Zab::state) else { return };
         let is_elected = self.times.update(state, now.mono_ms, &self.shared.metrics);
