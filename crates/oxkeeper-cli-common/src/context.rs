@@ -142,9 +142,7 @@ impl ContextFile {
 
     /// Parses the file. The error does not quote the line, which could hold a password.
     fn parse(bytes: &[u8]) -> Result<ContextFile, String> {
-        let is_comment = |line: &str| line.trim_start().starts_with('#');
-        let text = text::decode(bytes).and_then(|text| text.utf8_except(is_comment));
-        let text = text.map_err(|error| error.to_string())?;
+        let text = text::decode(bytes, text::is_comment).map_err(|error| error.to_string())?;
         toml::from_str(&text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start));
             match before {

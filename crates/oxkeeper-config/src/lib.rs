@@ -200,7 +200,7 @@ impl ServerConfig {
         loaded.config.file = Some(path.to_owned());
         // Secrets are recognized only in decoded text.
         loaded.config.text =
-            text::normalize(&bytes).map(|(text, _)| shown::text(&text)).unwrap_or_default();
+            text::normalize(&bytes).map(|text| shown::text(&text)).unwrap_or_default();
         Ok(loaded)
     }
 

@@ -55,7 +55,7 @@ pub fn parse_file(bytes: &[u8]) -> Result<Vec<Property>, ParseError> {
 /// Like [`parse_file`], but takes a file in an unsupported encoding for ISO 8859-1, as Java does.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, MalformedEscape> {
     let entries = match text::normalize(bytes) {
-        Ok((normalized, _)) => parse_lines(&normalized),
+        Ok(normalized) => parse_lines(&normalized),
         Err(_) => parse_lines(bytes),
     };
     Ok(entries?.into_iter().map(|entry| entry.property).collect())
@@ -63,7 +63,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, MalformedEscape> {
 
 /// Parses a file as [`parse_file`] does, and keeps the written form of each entry.
 pub(super) fn parse_written(bytes: &[u8]) -> Result<Vec<Written>, ParseError> {
-    Ok(parse_lines(&text::normalize(bytes)?.0)?)
+    Ok(parse_lines(&text::normalize(bytes)?)?)
 }
 
 fn parse_lines(bytes: &[u8]) -> Result<Vec<Written>, MalformedEscape> {
@@ -108,7 +108,7 @@ pub fn remove_entries(
     bytes: &[u8],
     is_removed: impl Fn(&str) -> bool,
 ) -> Result<Vec<u8>, ParseError> {
-    let (bytes, _) = text::normalize(bytes)?;
+    let bytes = text::normalize(bytes)?;
     let mut lines: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
     for entry in parse_lines(&bytes)?.iter().filter(|entry| is_removed(&entry.property.key)) {
         let first = entry.property.line as usize - 1;

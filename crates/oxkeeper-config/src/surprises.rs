@@ -9,7 +9,7 @@
 use std::fs;
 use std::path::Path;
 
-use oxkeeper_files::text::{self, Encoding};
+use oxkeeper_files::text;
 
 use super::catalog::{self, Kind};
 use super::properties::{self, ParseError, Property, Written};
@@ -148,16 +148,14 @@ impl PropertiesFile {
 /// Returns a warning if Apache ZooKeeper would misread the encoding of a properties file. `bytes`
 /// are the contents of the file `name`.
 pub fn encoding_warning(name: &str, bytes: &[u8]) -> Option<Warning> {
-    let cause = match text::normalize(bytes).ok()?.1 {
-        Encoding::Utf8 => return None,
-        Encoding::Utf16 => "the file is UTF-16".to_owned(),
+    let cause = if text::is_utf16(bytes) {
+        "the file is UTF-16".to_owned()
+    } else {
         // A mark in front of a comment or an empty line hides nothing.
-        Encoding::Utf8WithMark => {
-            let lines = bytes.split(|byte| matches!(byte, b'\n' | b'\r'));
-            let mut marked = lines.filter(|line| line.starts_with("\u{feff}".as_bytes()));
-            let hidden = marked.find_map(|line| properties::parse_file(line).ok()?.pop())?;
-            format!("a byte-order mark precedes the key {}", hidden.key.escape_debug())
-        }
+        let lines = bytes.split(|byte| matches!(byte, b'\n' | b'\r'));
+        let mut marked = lines.filter(|line| line.starts_with(text::MARK));
+        let hidden = marked.find_map(|line| properties::parse_file(line).ok()?.pop())?;
+        format!("a byte-order mark precedes the key {}", hidden.key.escape_debug())
     };
     Some(Warning::warn(format!(
         "{name}: {cause}, which this server reads but Apache ZooKeeper does not. Save the file as \

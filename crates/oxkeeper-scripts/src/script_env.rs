@@ -275,12 +275,7 @@ pub fn read_text(path: &Path) -> io::Result<String> {
         return Err(io::Error::other("it is not a regular file"));
     }
     let bytes = bounded::read_up_to(path, MAX_FILE)?;
-    let decoded = oxkeeper_files::text::decode(&bytes)?;
-    let line = |(line, number): (&str, usize)| match decoded.non_utf8_lines.binary_search(&number) {
-        Ok(_) => line.replace(|c: char| !c.is_ascii(), "\u{fffd}"),
-        Err(_) => line.to_owned(),
-    };
-    Ok(decoded.text.split_inclusive('\n').zip(1..).map(line).collect())
+    Ok(oxkeeper_files::text::decode(&bytes, |_| true)?)
 }
 
 #[cfg(test)]

@@ -8,8 +8,10 @@ pub(super) fn forms(text: &str) -> Vec<Vec<u8>> {
     for ending in ["\n", "\r\n", "\r", " \t\r\n\r\n"] {
         for start in ["", "\u{feff}", "\u{feff}\n"] {
             let text = format!("{start}{text}").replace('\n', ending);
-            forms.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
-            forms.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
+            if !start.is_empty() {
+                forms.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
+                forms.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
+            }
             forms.push(text.into_bytes());
         }
     }
@@ -39,7 +41,8 @@ fn every_form_of_zoo_cfg_the_dynamic_file_and_myid_gives_the_same_configuration(
         let utf32 = original.chars().flat_map(|c| u32::from(c).to_le_bytes());
         fs::write(&path, utf32.collect::<Vec<_>>()).unwrap();
         let error = lab.load(&[]).unwrap_err().to_string();
-        assert!(error.contains(&format!("{}: the file is encoded as UTF-32", path.display())));
+        assert!(error.contains(&format!("{}: line 1 has a NUL", path.display())), "{error}");
+        assert!(error.contains("UTF-32"), "{error}");
         fs::write(&path, original).unwrap();
     }
     assert_fails(THREE, Some(" \n"), 2, &["myid: the file is empty"]);

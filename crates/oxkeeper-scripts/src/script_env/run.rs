@@ -508,7 +508,7 @@ fn either(old: &str, new: &str, mark: &str) -> String {
 /// Returns whether a file has a byte-order mark, Windows line endings or UTF-16.
 fn needs_decoding(path: &Path) -> bool {
     let bytes = bounded::read(path).unwrap_or_default();
-    oxkeeper_files::text::normalize(&bytes).is_ok_and(|(plain, _)| *plain != *bytes)
+    oxkeeper_files::text::normalize(&bytes).is_ok_and(|plain| *plain != *bytes)
 }
 
 fn is_absent(error: &io::Error) -> bool {

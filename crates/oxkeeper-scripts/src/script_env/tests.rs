@@ -215,14 +215,13 @@ fn every_form_in_which_a_file_is_saved_gives_the_same_flags_or_names_the_cause()
     let windows = clean.replace('\n', "\r\n");
     let utf16 =
         |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
-    let forms: [Vec<u8>; 9] = [
+    let forms: [Vec<u8>; 8] = [
         format!("\u{feff}{clean}").into(),
         format!("\u{feff}{windows}").into(),
         clean.replace('\n', "\r").into(),
         format!("\n \t\n{}", clean.trim_end()).into(),
         utf16(&format!("\u{feff}{windows}"), u16::to_le_bytes),
         utf16(&format!("\u{feff}{clean}"), u16::to_be_bytes),
-        utf16(&clean, u16::to_le_bytes),
         [b"# Gr\xf6\xdfe\nA=1 # caf\xe9\n", clean.as_bytes()].concat(),
         // In Shift JIS, the second byte of a character may be a backslash.
         [b"# \x95\x5c\n", clean.as_bytes()].concat(),

@@ -66,7 +66,7 @@ impl Variables {
                 format!("cannot read {path}, which {name} names: {error}")
             };
             let bytes = bounded::read(path).map_err(|error| failed(&error))?;
-            let text = text::decode(&bytes).and_then(|text| text.utf8_except(|_| false));
+            let text = text::decode(&bytes, |_| false);
             let text = text.map_err(|error| failed(&error))?;
             all.0.insert(short.to_owned(), text.trim_matches('\n').to_owned());
         }

@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use oxkeeper_files::{bounded, text};
+use oxkeeper_files::text;
 
 /// Returns the file that `setting`, a value of `java.security.auth.login.config`, names.
 ///
@@ -33,7 +33,7 @@ fn percent_decoded(text: &str) -> Option<String> {
 ///
 /// Fails if the file cannot be read or is not text.
 pub fn read(path: &Path) -> io::Result<String> {
-    Ok(String::from_utf8_lossy(&text::normalize(&bounded::read(path)?)?.0).into_owned())
+    text::read_lossy(path)
 }
 
 /// Returns the value that a JVM gives the system property `name` when no `-D` flag sets it.
@@ -54,7 +54,7 @@ pub fn standard_property(name: &str) -> Option<String> {
 /// Returns a field of this user's line in `/etc/passwd`, which Java prefers to the environment.
 fn account_field(index: usize) -> Option<String> {
     let uid = fs::metadata("/proc/self").ok()?.uid().to_string();
-    let accounts = text::read("/etc/passwd").ok()?;
+    let accounts = text::read_lossy("/etc/passwd").ok()?;
     let own = accounts.lines().find(|line| line.split(':').nth(2) == Some(&uid))?;
     own.split(':').nth(index).map(str::to_owned)
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use oxkeeper_files::bounded;
-use oxkeeper_files::text::{self, Encoding};
+use oxkeeper_files::text;
 
 /// The result of reading a `krb5.conf`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -91,16 +91,13 @@ impl Reader {
             return Ok(());
         }
         self.seen.push(canonical);
-        let decoded = text::decode(&bounded::read(path)?)?;
-        if decoded.encoding != Encoding::Utf8 {
-            let problem = format!(
-                "the file is {}, which the Kerberos library and Java misread. Save it as UTF-8 \
-                 without a byte-order mark",
-                decoded.encoding
-            );
-            self.warn(path, &problem);
+        let bytes = bounded::read(path)?;
+        if text::is_utf16(&bytes) || bytes.starts_with(text::MARK) {
+            let problem = "the file has a byte-order mark or is UTF-16, which the Kerberos library \
+                           and Java misread. Save it as UTF-8 without a byte-order mark";
+            self.warn(path, problem);
         }
-        for directive in directives(&decoded.text) {
+        for directive in directives(&text::decode(&bytes, |_| true)?) {
             match directive {
                 Directive::Include(file) => self.file(Path::new(file)),
                 Directive::IncludeDirectory(directory) => self.directory(Path::new(directory)),

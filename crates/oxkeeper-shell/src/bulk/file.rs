@@ -236,7 +236,7 @@ fn read_lines(mut source: impl BufRead) -> Result<Contents, String> {
     // A first line that is no znode is short, so a foreign file is refused early.
     let begins_with_znode = source.fill_buf().map_err(unreadable)?.starts_with(ZNODE_START);
     let mut limit = if begins_with_znode { MAX_LINE } else { bounded::TEXT };
-    let mut source = text::Lines::new(source).map_err(unreadable)?;
+    let mut source = text::Lines::new(source);
     let lines = std::iter::from_fn(|| {
         source.next_line(std::mem::replace(&mut limit, MAX_LINE)).map_err(unreadable).transpose()
     });
@@ -260,8 +260,7 @@ fn read_lines(mut source: impl BufRead) -> Result<Contents, String> {
     }
     let mut znodes = Vec::new();
     while let Some((line, at)) = lines.next().transpose()? {
-        let line =
-            str::from_utf8(&line).map_err(|_| text::Error::NotUtf8 { line: at }.to_string())?;
+        let line = str::from_utf8(&line).map_err(|_| text::Error::NotUtf8(at).to_string())?;
         if let Ok(End { end }) = serde_json::from_str(line) {
             for rest in lines {
                 let (line, at) = rest?;

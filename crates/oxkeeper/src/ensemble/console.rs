@@ -35,7 +35,8 @@ impl SuperUser {
     /// Reads the password in `dir`, or creates one. Returns `None` if the user has configured the
     /// digest scheme, whose super user must then stay as it is.
     pub fn keep(dir: &Path, members: &[Member]) -> Result<Option<SuperUser>, Failure> {
-        let configs = members.iter().filter_map(|it| oxkeeper_files::text::read(it.config()).ok());
+        let configs =
+            members.iter().filter_map(|it| oxkeeper_files::text::read_lossy(it.config()).ok());
         let variables = std::env::vars_os().map(|(_, value)| value.to_string_lossy().into_owned());
         if configs.chain(variables).any(|text| text.contains(DIGEST_SETTINGS)) {
             return Ok(None);
@@ -129,7 +130,9 @@ pub async fn start(
 /// Returns the backup that the user has added to a member's `zoo.cfg`, if any.
 fn backup_of(member: &Member) -> Option<oxkeeper_backup_store::Opener> {
     let config = member.config();
-    oxkeeper_files::text::read(&config).ok().filter(|text| text.contains("oxkeeper.backup.url"))?;
+    oxkeeper_files::text::read_lossy(&config)
+        .ok()
+        .filter(|text| text.contains("oxkeeper.backup.url"))?;
     let flags =
         BackupFlags::try_parse_from([Path::new("console"), Path::new("--config"), &config]).ok()?;
     flags.store.opener().ok()?
