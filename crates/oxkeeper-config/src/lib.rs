@@ -10,6 +10,7 @@
 //! | [`catalog`] | declares every setting with its default and its help text |
 //! | [`properties`] | parses and writes Java properties files |
 //! | [`compat`] | lists the differences between the releases that `oxkeeper.compat` can name |
+//! | [`java_logging`] | reads `logback.xml` and `log4j.properties` |
 //! | [`members_file`] | reads the file in which the Kubernetes operator records an ensemble |
 //! | [`reload`] | defines the messages between `oxkeeper reload` and the server |
 //! | [`report`] | defines the answer to `oxst`, which the server writes and the tools read |
@@ -40,6 +41,7 @@ mod dependencies;
 mod guard;
 mod http;
 mod invocation;
+pub mod java_logging;
 mod keys;
 mod loaded;
 mod log_format;

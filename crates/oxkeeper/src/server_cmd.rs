@@ -22,7 +22,7 @@ Only `oxkeeper control` applies the variables of start scripts, such as SERVER_J
 command warns about settings in them, and refuses to start if it would lose a security setting.
 
 The log level comes from the first of these that is set: oxkeeper.logLevel, RUST_LOG, the \
-property zookeeper.console.threshold, and log4j.properties or logback.xml in the directory of \
+property zookeeper.console.threshold, and logback.xml or log4j.properties in the directory of \
 zoo.cfg. The default is INFO.
 
 A minimal zoo.cfg:

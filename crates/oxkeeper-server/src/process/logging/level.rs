@@ -1,8 +1,8 @@
 //! How much is logged. Source: `docs/spec/operations.md` 7.1, `docs/spec/kubernetes.md` T17.
 
-use std::collections::HashMap;
 use std::path::Path;
 
+use oxkeeper_config::java_logging::JavaLogging;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
@@ -12,8 +12,6 @@ const QUIET: [&str; 2] = ["hickory_proto", "mio"];
 const THRESHOLD: &str = "zookeeper.console.threshold";
 /// The root logger of the stock log4j file, as a property.
 const ROOT: &str = "zookeeper.root.logger";
-/// Substitutions followed in one value: enough for any file, too few for a cycle to matter.
-const MAX_SUBSTITUTIONS: usize = 16;
 
 /// Returns the log filter: `RUST_LOG` if it is set and valid, or else the level from `properties`
 /// and the log4j or logback file in `directory`.
@@ -41,135 +39,29 @@ pub(super) fn at(level: &str) -> EnvFilter {
 /// Returns the level that the properties and the logging files configure, or else INFO. A property
 /// overrides a file's value of the same name. A missing or malformed file sets nothing.
 fn configured(directory: Option<&Path>, properties: &[(String, String)]) -> LevelFilter {
-    let mut values = Values::default();
-    let read =
-        |name: &str| directory.and_then(|dir| oxkeeper_files::text::read(dir.join(name)).ok());
-    if let Some(text) = read("log4j.properties") {
-        values.add_log4j(&text);
-    } else if let Some(text) = read("logback.xml") {
-        values.add_logback(&text);
-    }
-    for (name, value) in properties {
-        values.set(name, value);
-    }
-    values.level()
+    let (mut logging, _) = directory.and_then(JavaLogging::read).unwrap_or_default();
+    logging.variables.extend(properties.iter().cloned());
+    let variable = |name: &str| logging.variables.get(name);
+    let root = [logging.root_level.as_ref(), variable(ROOT)];
+    let root = root.into_iter().flatten().find_map(|value| parse_level(&logging.expand(value)));
+    let threshold = variable(THRESHOLD).or(variable("log4j.appender.CONSOLE.Threshold"));
+    let threshold = threshold.and_then(|value| parse_level(&logging.expand(value)));
+    // The less verbose of the two decides.
+    root.into_iter().chain(threshold).min().unwrap_or(LevelFilter::INFO)
 }
 
-#[derive(Default)]
-struct Values(HashMap<String, String>);
-
-/// The root logger's level in a logback file, under a name of our own.
-const LOGBACK_ROOT: &str = "logback root level";
-
-impl Values {
-    fn set(&mut self, name: &str, value: &str) {
-        self.0.insert(name.trim().to_owned(), value.trim().to_owned());
-    }
-
-    fn add_log4j(&mut self, text: &str) {
-        for line in text.lines().map(str::trim) {
-            if line.starts_with(['#', '!']) {
-                continue;
-            }
-            if let Some((name, value)) = line.split_once(['=', ':']) {
-                self.set(name, value);
-            }
-        }
-    }
-
-    /// Takes `<property name= value=/>` and the level of `<root>`; everything else in the file is
-    /// about things this server does not have.
-    fn add_logback(&mut self, text: &str) {
-        let mut rest = text;
-        while let Some(start) = rest.find('<') {
-            rest = &rest[start..];
-            let (end, comment) = match rest.starts_with("<!--") {
-                true => (rest.find("-->"), true),
-                false => (rest.find('>'), false),
-            };
-            let Some(end) = end else { return };
-            let tag = &rest[1..end];
-            rest = &rest[end..];
-            if comment {
-                continue;
-            }
-            match tag.split_whitespace().next() {
-                Some("property" | "variable") => {
-                    if let (Some(name), Some(value)) =
-                        (attribute(tag, "name"), attribute(tag, "value"))
-                    {
-                        self.set(name, value);
-                    }
-                }
-                Some("root") => {
-                    if let Some(level) = attribute(tag, "level") {
-                        self.set(LOGBACK_ROOT, level);
-                    }
-                }
-                _ => {}
-            }
-        }
-    }
-
-    /// Returns the root logger's level or the console's threshold, whichever is less verbose.
-    fn level(&self) -> LevelFilter {
-        let root = [LOGBACK_ROOT, "log4j.rootLogger", "log4j.rootCategory", ROOT];
-        let root = root.iter().find_map(|name| self.level_of(name));
-        let threshold = ["log4j.appender.CONSOLE.Threshold", THRESHOLD];
-        let threshold = match self.0.contains_key(THRESHOLD) {
-            true => self.level_of(THRESHOLD),
-            false => threshold.iter().find_map(|name| self.level_of(name)),
-        };
-        match (root, threshold) {
-            (Some(root), Some(threshold)) => root.min(threshold),
-            (root, threshold) => root.or(threshold).unwrap_or(LevelFilter::INFO),
-        }
-    }
-
-    /// Parses the level at the start of the value `name`. A root logger's value may list appenders
-    /// after the level, or have only appenders.
-    fn level_of(&self, name: &str) -> Option<LevelFilter> {
-        let value = self.substituted(self.0.get(name)?);
-        let word = value.split(',').next().unwrap_or_default().trim().to_ascii_uppercase();
-        Some(match word.as_str() {
-            "OFF" => LevelFilter::OFF,
-            "FATAL" | "ERROR" => LevelFilter::ERROR,
-            "WARN" => LevelFilter::WARN,
-            "INFO" => LevelFilter::INFO,
-            "DEBUG" => LevelFilter::DEBUG,
-            "TRACE" | "ALL" => LevelFilter::TRACE,
-            _ => return None,
-        })
-    }
-
-    /// Replaces `${name}` and `${name:-otherwise}`.
-    fn substituted(&self, value: &str) -> String {
-        let mut value = value.to_owned();
-        for _ in 0..MAX_SUBSTITUTIONS {
-            let Some(start) = value.find("${") else { break };
-            let Some(len) = value[start..].find('}') else { break };
-            let inner = &value[start + 2..start + len];
-            let (name, otherwise) = inner.split_once(":-").unwrap_or((inner, ""));
-            let found = self.0.get(name).map_or(otherwise, String::as_str).to_owned();
-            value.replace_range(start..=start + len, &found);
-        }
-        value
-    }
-}
-
-/// The value of an attribute in the text of a tag.
-fn attribute<'a>(tag: &'a str, name: &str) -> Option<&'a str> {
-    let mut rest = tag;
-    loop {
-        let at = rest.find(name)?;
-        let before = rest[..at].chars().next_back();
-        rest = &rest[at + name.len()..];
-        let value = rest.trim_start().strip_prefix('=').map(str::trim_start);
-        if let Some(value) = value.filter(|_| before.is_some_and(char::is_whitespace)) {
-            let quote = value.chars().next().filter(|c| matches!(c, '"' | '\''))?;
-            return value[1..].split_once(quote).map(|(value, _)| value);
-        }
-    }
+/// Parses the level at the start of `value`. A root logger's value may list appenders after the
+/// level, or have only appenders.
+fn parse_level(value: &str) -> Option<LevelFilter> {
+    Some(match value.split(',').next()?.trim().to_ascii_uppercase().as_str() {
+        "OFF" => LevelFilter::OFF,
+        "FATAL" | "ERROR" => LevelFilter::ERROR,
+        "WARN" => LevelFilter::WARN,
+        "INFO" => LevelFilter::INFO,
+        "DEBUG" => LevelFilter::DEBUG,
+        "TRACE" | "ALL" => LevelFilter::TRACE,
+        _ => return None,
+    })
 }
 
 #[cfg(test)]
@@ -231,6 +123,14 @@ mod tests {
         assert_eq!(level("logback.xml", text, &[("x", "TRACE")]), LevelFilter::DEBUG);
         let properties = [("x", "TRACE"), (THRESHOLD, "ERROR")];
         assert_eq!(level("logback.xml", text, &properties), LevelFilter::ERROR);
+    }
+
+    #[test]
+    fn logback_wins_over_a_leftover_log4j_file() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("log4j.properties"), tutorial("ERROR")).unwrap();
+        std::fs::write(dir.path().join("logback.xml"), "<root level='DEBUG'/>").unwrap();
+        assert_eq!(configured(Some(dir.path()), &[]), LevelFilter::DEBUG);
     }
 
     #[test]
