@@ -2,6 +2,9 @@
 //!
 //! The server fetches certificate revocation lists with it, and the tools query AdminServers and
 //! health endpoints. The caller resolves names, follows redirects and sets the timeout.
+//!
+//! A client such as reqwest opens its own connections. It would need more code than this file to
+//! use our resolver, our TLS settings with their explained errors, and a limit on the body.
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};

@@ -11,7 +11,6 @@
 //! | [`latch`] | lets threads and tasks wait for a flag |
 //! | [`logging`] | chooses the level of the log lines about connections |
 //! | [`log_line`] | formats a line of the log or of the audit log |
-//! | [`percent`] | decodes percent-encoded text |
 
 pub mod clock;
 pub mod failure;
@@ -21,5 +20,4 @@ pub mod log_line;
 pub mod logging;
 pub mod mailbox;
 pub mod memory;
-pub mod percent;
 pub mod random;

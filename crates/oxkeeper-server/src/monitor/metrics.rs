@@ -19,7 +19,6 @@ use oxkeeper_replica::summary::Distribution;
 
 pub use exposition::{Family, Sample, Scrape, wanted};
 
-pub use crate::base::percent::decode;
 pub use reference::reference;
 pub(crate) use still::NO_JAVA;
 pub use still::still;

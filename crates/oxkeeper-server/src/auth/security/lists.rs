@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use axum::http::{self, StatusCode, Uri};
+use axum::http::StatusCode;
 use oxkeeper_files::bounded;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_security::tls::Tls;
@@ -22,6 +22,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Notify;
 use tokio::task::{JoinSet, block_in_place, spawn_blocking};
 use tokio::time::{sleep, timeout};
+use url::{Position, Url};
 
 use super::follow::{Followed, now_s, tell_once};
 use oxkeeper_names as names;
@@ -51,7 +52,7 @@ enum FetchError {
     )]
     Scheme,
     #[error("the URL is invalid: {0}")]
-    Url(#[from] http::Error),
+    Url(#[from] url::ParseError),
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
@@ -145,16 +146,12 @@ async fn fetch(url: &str) -> Result<Vec<u8>, FetchError> {
     if let Some(path) = local_path(url) {
         return Ok(spawn_blocking(move || read_file(&path)).await.map_err(io::Error::other)??);
     }
-    get(url, MAX_REDIRECTS).await
+    get(url.parse()?, MAX_REDIRECTS).await
 }
 
 /// Returns the path of a URL such as `file:/a`, `file:///a` or `file://localhost/a`.
 fn local_path(url: &str) -> Option<PathBuf> {
-    let (_, rest) =
-        url.split_once(':').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file"))?;
-    let path = rest.strip_prefix("//localhost").or_else(|| rest.strip_prefix("//")).unwrap_or(rest);
-    // The decoder is made for query strings, in which a plus sign stands for a space.
-    path.starts_with('/').then(|| crate::base::percent::decode(&path.replace('+', "%2B")).into())
+    Url::parse(url).ok().filter(|url| url.scheme() == "file")?.to_file_path().ok()
 }
 
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
@@ -166,23 +163,21 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// Downloads `url` over HTTP, following at most `redirects` redirects.
-async fn get(url: &str, redirects: usize) -> Result<Vec<u8>, FetchError> {
-    let uri: Uri = url.parse().map_err(http::Error::from)?;
-    let authority = match (uri.scheme_str(), uri.authority()) {
-        (Some("http"), Some(authority)) => authority,
-        _ => return Err(FetchError::Scheme),
+async fn get(url: Url, redirects: usize) -> Result<Vec<u8>, FetchError> {
+    let ("http", Some(host)) = (url.scheme(), url.host_str()) else {
+        return Err(FetchError::Scheme);
     };
-    let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
-    let host = HostPort { host, port: authority.port_u16().unwrap_or(80) };
+    let host = host.trim_matches(['[', ']']).to_owned();
+    let host = HostPort { host, port: url.port().unwrap_or(80) };
     let socket = TcpStream::connect(&*names::resolve(&host).await?).await?;
-    let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    let mut response = oxkeeper_host::http::get(socket, authority.as_str(), path, None).await?;
+    let authority = &url[Position::BeforeHost..Position::AfterPort];
+    let path = &url[Position::BeforePath..Position::AfterQuery];
+    let mut response = oxkeeper_host::http::get(socket, authority, path, None).await?;
     if let Some(location) = response.header("location")
         && response.status().is_redirection()
         && redirects > 0
     {
-        let origin = if location.starts_with('/') { &format!("http://{authority}") } else { "" };
-        return Box::pin(get(&format!("{origin}{location}"), redirects - 1)).await;
+        return Box::pin(get(url.join(location)?, redirects - 1)).await;
     }
     if response.status() != StatusCode::OK {
         return Err(FetchError::Status(response.status()));

@@ -50,7 +50,6 @@ pub use self::queries::QueryPermits;
 use self::queries::{Cost, Render, Server, Start};
 use self::show::{Fields, Query};
 use super::{Http, METRICS_LIMIT, READY_LIMIT, Running};
-use crate::base::percent::decode;
 use crate::monitor::four_letter::{NOT_SERVING, ServerView, Shown, Word};
 
 /// The client of an HTTP request.
@@ -454,9 +453,8 @@ async fn look(
 /// A query's parameters; the first value of each counts.
 fn parse(query: &str) -> Query {
     let mut parameters = Query::new();
-    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-        parameters.entry(decode(key)).or_insert_with(|| decode(value));
+    for (key, value) in url::form_urlencoded::parse(query.as_bytes()) {
+        parameters.entry(key.into_owned()).or_insert(value.into_owned());
     }
     parameters
 }

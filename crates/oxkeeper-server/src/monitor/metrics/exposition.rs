@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use super::{Metric, MetricValue, catalog};
-use crate::base::percent::decode;
 
 /// Metrics of one name.
 #[derive(Clone, Debug, PartialEq)]
@@ -183,9 +182,8 @@ impl Metric {
 
 /// Values of `name[]` in a query.
 pub fn wanted(query: &str) -> Vec<String> {
-    let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-    let named = pairs.filter(|(key, _)| decode(key) == "name[]");
-    named.map(|(_, value)| decode(value)).collect()
+    let pairs = url::form_urlencoded::parse(query.as_bytes());
+    pairs.filter(|(key, _)| key == "name[]").map(|(_, value)| value.into_owned()).collect()
 }
 
 #[cfg(test)]
@@ -267,7 +265,6 @@ mod tests {
 
     #[test]
     fn a_broken_escape_stays_as_it_is() {
-        assert_eq!(decode("a%5"), "a%5");
-        assert_eq!(decode("%zz+%41"), "%zz A");
+        assert_eq!(wanted("name[]=a%5&name%5B%5D=%zz+%41"), ["a%5", "%zz A"]);
     }
 }

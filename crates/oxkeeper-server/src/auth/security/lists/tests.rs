@@ -66,7 +66,7 @@ fn serve(list: Arc<Mutex<Option<Vec<u8>>>>) -> String {
             let mut asked = [0; 1024];
             let n = stream.read(&mut asked).unwrap();
             if asked[..n].starts_with(b"GET /moved/") {
-                write!(stream, "HTTP/1.1 302 Found\r\nLocation: /lists/ca.crl\r\n\r\n").unwrap();
+                write!(stream, "HTTP/1.1 302 Found\r\nLocation: ../lists/ca.crl\r\n\r\n").unwrap();
                 continue;
             }
             assert!(asked[..n].starts_with(b"GET /lists/ca.crl HTTP/1.1\r\n"));
