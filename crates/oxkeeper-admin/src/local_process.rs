@@ -3,15 +3,13 @@
 //! Servers that share a host may use the same port at different addresses, or compete for one
 //! address, so neither a port nor the name of a program identifies a server.
 
-use std::ffi::OsStr;
 use std::fs;
 use std::net::{SocketAddr, UdpSocket};
-use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use oxkeeper_config::ServerConfig;
-use oxkeeper_files::bounded;
 use oxkeeper_host::port_owner::{self, PortOwner};
+use oxkeeper_host::process;
 
 /// Returns the process that listens at `address`, or at a wildcard address with the same port.
 /// A wildcard `address` matches every listener on its port.
@@ -25,7 +23,7 @@ pub fn listener(address: SocketAddr) -> Option<PortOwner> {
 
 /// Whether the process is Oxkeeper or a JVM, and not a proxy that forwards the port to one.
 pub fn may_be_server(pid: u32) -> bool {
-    let program = fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
+    let program = process::executable(pid).unwrap_or_default();
     let name = program.file_name().unwrap_or_default().to_string_lossy();
     name.starts_with("oxkeeper") || name.starts_with("java")
 }
@@ -35,7 +33,7 @@ pub fn may_be_server(pid: u32) -> bool {
 pub fn runs_config(pid: u32, config: &ServerConfig) -> bool {
     let directories = [config.data.snapshot_dir(), config.data.txn_log_dir()];
     let directories: Vec<_> = directories.iter().flat_map(fs::canonicalize).collect();
-    if open_files(pid).any(|file| directories.iter().any(|dir| file.starts_with(dir))) {
+    if process::open_files(pid).any(|file| directories.iter().any(|dir| file.starts_with(dir))) {
         return true;
     }
     config.file.as_ref().is_some_and(|file| has_file_argument(pid, file))
@@ -44,19 +42,10 @@ pub fn runs_config(pid: u32, config: &ServerConfig) -> bool {
 /// Whether the command line of the process names `file`, by any path.
 pub fn has_file_argument(pid: u32, file: &Path) -> bool {
     let Ok(file) = fs::canonicalize(file) else { return false };
-    let working_directory = PathBuf::from(format!("/proc/{pid}/cwd"));
-    let paths = arguments(pid).into_iter().map(|argument| working_directory.join(argument));
+    let working_directory = process::working_directory(pid);
+    let paths =
+        process::arguments(pid).into_iter().map(|argument| working_directory.join(argument));
     paths.flat_map(fs::canonicalize).any(|path| path == file)
-}
-
-fn open_files(pid: u32) -> impl Iterator<Item = PathBuf> {
-    let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    files.flat_map(|file| fs::read_link(file.path()))
-}
-
-fn arguments(pid: u32) -> Vec<PathBuf> {
-    let line = bounded::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    line.split(|byte| *byte == 0).map(|word| Path::new(OsStr::from_bytes(word)).into()).collect()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The signals after which a command cleans up before it ends.
 
 use oxkeeper_data_files::scratch;
-use oxkeeper_files::bounded;
+use oxkeeper_host::process::is_ignored;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
@@ -18,11 +18,4 @@ pub fn handle(handler: impl FnMut(i32) + Send + 'static) {
 /// Makes Ctrl-C, SIGTERM and SIGHUP remove every [`scratch::Scratch`] before they end the process.
 pub fn remove_scratch_first() {
     handle(|signal| scratch::remove_all_before(|| std::process::exit(128 + signal)));
-}
-
-/// Whether the process ignores `signal`, or `None` on a system without `/proc`.
-pub fn is_ignored(signal: i32) -> Option<bool> {
-    let status = bounded::read_to_string("/proc/self/status").ok()?;
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
-    Some(u64::from_str_radix(mask.trim(), 16).ok()? & (1 << (signal - 1)) != 0)
 }

@@ -1,5 +1,5 @@
 //! Small helpers that both the server and the tools need, most of them about the host that they run
-//! on. They depend on no other crate of Oxkeeper.
+//! on.
 //!
 //! | module | job |
 //! |---|---|
@@ -10,12 +10,12 @@
 //! | [`machine`] | reads the memory of the machine |
 //! | [`memory`] | reads how much memory this process uses and may use |
 //! | [`port_owner`] | finds the process that listens on a TCP port |
-//! | [`process`] | reads the resident memory of a process |
+//! | [`process`] | reads facts about running processes |
 //! | `tcp` | limits TCP's backoff on Linux |
 //! | [`termination`] | tells Kubernetes why the process ends |
 //! | [`units`] | parses and formats durations, sizes and counts |
 //!
-//! This crate is internal. Only the modules that `oxkeeper-server` re-exports are stable.
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 pub mod control_group;
 pub mod heap;

@@ -49,10 +49,7 @@ pub fn anonymous_bytes() -> Option<u64> {
 
 /// Returns the first of these fields that `/proc/self/status` has.
 fn status_bytes(names: &[&str]) -> Option<u64> {
-    let status = bounded::read_to_string("/proc/self/status").ok()?;
-    let field = |name: &&str| status.lines().find_map(|line| line.strip_prefix(name));
-    let size = names.iter().find_map(field)?;
-    Some(size.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
+    crate::process::size_field("/proc/self/status", names)
 }
 
 /// Adds up the memory in a group's `memory.stat` that the kernel cannot simply drop.

@@ -3,10 +3,11 @@
 //! The file survives a power failure, after which its number can belong to any process.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use oxkeeper_files::bounded;
+use oxkeeper_host::process;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{DETACHED, read, value};
@@ -39,10 +40,9 @@ pub fn write_pid(file: &Path, pid: u32) -> std::io::Result<()> {
 
 /// Whether `pid` is a running server, and not that of another data directory than `data_dir`.
 pub fn is_server(pid: Pid, data_dir: &Path) -> bool {
-    let process = PathBuf::from(format!("/proc/{}", pid.as_raw_nonzero()));
-    let command = bounded::read(process.join("cmdline")).unwrap_or_default();
-    let command = String::from_utf8_lossy(&command);
-    let words: Vec<_> = command.split_terminator('\0').collect();
+    let pid = pid.as_raw_pid().cast_unsigned();
+    let words = process::arguments(pid);
+    let words: Vec<_> = words.iter().map(String::as_str).collect();
     let is_a_server = match words[..] {
         [program, "server", ..] | [program, "control", DETACHED, ..] => {
             program.contains("oxkeeper")
@@ -50,7 +50,7 @@ pub fn is_server(pid: Pid, data_dir: &Path) -> bool {
         _ => words.iter().any(|word| MAIN_CLASSES.contains(word)),
     };
     let Some(file) = words.last().filter(|_| is_a_server) else { return false };
-    let cwd = process.join("cwd");
+    let cwd = process::working_directory(pid);
     let entries = read(&cwd.join(file));
     let theirs = value(&entries, "dataDir").and_then(|dir| fs::canonicalize(cwd.join(dir)).ok());
     theirs.is_none_or(|theirs| fs::canonicalize(data_dir).is_ok_and(|ours| ours == theirs))
@@ -65,7 +65,7 @@ pub fn terminate(pid: Pid, data_dir: &Path) -> Result<(), String> {
         return Err(format!("cannot send SIGTERM to process {number}: {error}"));
     }
     let started = Instant::now();
-    while has_threads(pid) {
+    while process::has_threads(number.get().cast_unsigned()) {
         if STOP_LIMIT < started.elapsed() {
             let seconds = STOP_LIMIT.as_secs();
             return Err(format!("process {number} still runs {seconds} seconds after SIGTERM"));
@@ -73,15 +73,6 @@ pub fn terminate(pid: Pid, data_dir: &Path) -> Result<(), String> {
         std::thread::sleep(Duration::from_millis(20));
     }
     Ok(())
-}
-
-/// Whether a thread of the process is alive, and so may still hold the ports and the files.
-fn has_threads(pid: Pid) -> bool {
-    let threads = fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero()));
-    threads.into_iter().flatten().flatten().any(|thread| {
-        let status = bounded::read_to_string(thread.path().join("status"));
-        status.is_ok_and(|status| !status.contains("\nState:\tZ"))
-    })
 }
 
 #[cfg(test)]

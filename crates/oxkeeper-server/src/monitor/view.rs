@@ -829,7 +829,7 @@ impl Descriptors {
     /// Reads the current values.
     pub fn look() -> Descriptors {
         use rustix::process::{Resource, getrlimit};
-        let open = std::fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64);
+        let open = oxkeeper_host::process::open_descriptors().unwrap_or(0);
         let limit = getrlimit(Resource::Nofile).current.unwrap_or(i64::MAX as u64);
         Descriptors { open, limit }
     }

@@ -14,7 +14,6 @@ use clap::Args;
 use oxkeeper_admin::four_letter;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, errln, out, outln, output, terminal};
 use oxkeeper_client::{Access, HostPort};
-use oxkeeper_files::bounded;
 use oxkeeper_host::port_owner::{self, PortOwner};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
@@ -144,8 +143,7 @@ fn check_ports(members: &[Member]) -> Result<(), Failure> {
     if !owners.is_empty() {
         let pids: Vec<_> = owners.iter().map(|owner| owner.pid.to_string()).collect();
         let of_ensemble = |owner: &PortOwner| {
-            let words = bounded::read(format!("/proc/{}/cmdline", owner.pid)).unwrap_or_default();
-            words.split(|byte| *byte == 0).any(|word| word == b"--exit-with-parent")
+            oxkeeper_host::process::arguments(owner.pid).iter().any(|it| it == "--exit-with-parent")
         };
         let leftover = owners.iter().any(of_ensemble);
         let whose = if leftover { "Another `oxkeeper ensemble` is running. " } else { "" };

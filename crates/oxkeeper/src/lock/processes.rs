@@ -8,8 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io, thread};
 
-use oxkeeper_cli_common::signals::is_ignored;
-use oxkeeper_files::bounded;
+use oxkeeper_host::process::{all_relations, is_ignored, relations};
 use rustix::io::Errno;
 use rustix::process::{
     Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, set_child_subreaper, wait,
@@ -88,10 +87,10 @@ pub fn reap(child: Pid) -> Reaped {
 /// so that a script is signalled before it can see its current step fail and start the next one.
 pub fn descendants(except: &[Pid]) -> Vec<Pid> {
     let mut children = HashMap::<Pid, Vec<Pid>>::new();
-    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        if let Some(pid) = entry.file_name().to_str().and_then(parse_pid)
+    for process in all_relations() {
+        if let (Some(pid), Some(parent)) =
+            (Pid::from_raw(process.pid), Pid::from_raw(process.parent))
             && !except.contains(&pid)
-            && let Some(parent) = parent_of(pid)
         {
             children.entry(parent).or_default().push(pid);
         }
@@ -128,24 +127,10 @@ pub fn kill_pause(elapsed: Duration) -> Duration {
 
 /// Returns the process group of `pid`, unless that group is outside this PID namespace.
 pub fn group_of(pid: Pid) -> Option<Pid> {
-    stat_field(pid, 2)
+    Pid::from_raw(relations(pid.as_raw_pid())?.group)
 }
 
 /// Returns the session of `pid`, unless that session is outside this PID namespace.
 pub fn session_of(pid: Pid) -> Option<Pid> {
-    stat_field(pid, 3)
-}
-
-fn parent_of(pid: Pid) -> Option<Pid> {
-    stat_field(pid, 1)
-}
-
-/// Reads a field of `/proc/PID/stat`. `index` counts after the name, which may contain any bytes.
-fn stat_field(pid: Pid, index: usize) -> Option<Pid> {
-    let stat = bounded::read(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
-    parse_pid(String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(index)?)
-}
-
-fn parse_pid(text: &str) -> Option<Pid> {
-    Pid::from_raw(text.parse().ok().filter(|pid| *pid > 0)?)
+    Pid::from_raw(relations(pid.as_raw_pid())?.session)
 }
