@@ -7,12 +7,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use oxkeeper_api::settings::LimitSettings;
 use libfuzzer_sys::fuzz_target;
 use oxkeeper_fuzz::Pieces;
 use oxkeeper_proto::client::{ConnectRequest, RequestHeader, put_frame};
 use oxkeeper_proto::jute::{put_int, put_string};
 use oxkeeper_proto::{Encode, OpCode};
-use oxkeeper_replica::limits::LimitSettings;
 use oxkeeper_replica::{
     Client, ClientPortSettings, Connection, Input, Now, Output, Replica, ReplicaConfig, Shared,
     Written,

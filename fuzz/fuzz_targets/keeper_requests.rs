@@ -12,16 +12,14 @@ use std::collections::VecDeque;
 
 use libfuzzer_sys::fuzz_target;
 use oxkeeper_fuzz::{Pieces, reload};
-use oxkeeper_proto::client::{Id, RequestHeader};
+use oxkeeper_proto::client::{Id, RequestHeader, MultiReadLimits};
 use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{OpCode, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::auth::AuthSettings;
 use oxkeeper_state::prepare::{Prepare, PrepareSettings, Prepared, WriteRequest, keeper_outcome};
 use oxkeeper_state::reply::put_reply;
-use oxkeeper_state::serve::{
-    Dialect, KeeperStream, MultiReadLimits, ReadCall, ReadContext, Served, StreamLimits,
-};
+use oxkeeper_state::serve::{Dialect, KeeperStream, ReadCall, ReadContext, Served, StreamLimits};
 use oxkeeper_state::watch::WatchTable;
 use parking_lot::Mutex;
 

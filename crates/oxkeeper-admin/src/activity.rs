@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use oxkeeper_common::queries::ACTIVITY;
+use oxkeeper_api::queries::ACTIVITY;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -11,7 +11,7 @@ use oxkeeper_proto::Zxid;
 use serde_json::Value;
 
 use crate::admin_server::Answer;
-pub use oxkeeper_config::report::{Mode, Phase};
+pub use oxkeeper_api::report::{Mode, Phase};
 
 /// A session's id, which servers write in hexadecimal in text, and in decimal in JSON.
 pub type SessionId = i64;

@@ -4,6 +4,7 @@ mod advice;
 
 use std::collections::BTreeMap;
 
+use oxkeeper_api::report::{BackupReport, HexZxid};
 use oxkeeper_host::units::{duration, plain_count, size};
 use serde::Serialize;
 
@@ -11,7 +12,6 @@ use self::advice::{BEHIND, NOT_RESTORABLE};
 use crate::ensemble::{Ensemble, Server};
 use crate::problem::thresholds::{GAP_REPORTED_MS, MIN_OVERDUE_MS, OVERDUE_INTERVALS};
 use crate::problem::{Kind, Problem};
-use crate::report::{BackupReport, HexZxid};
 use crate::text::{join_names, name_list};
 
 const SEE_MANUAL: &str = "See \"Backup and restore\" in the manual";
@@ -299,7 +299,7 @@ impl Backup {
 mod tests {
     use super::*;
     use crate::answers::Mode;
-    use crate::report::Report;
+    use oxkeeper_api::report::Report;
 
     const HOUR: u64 = 3_600_000;
 

@@ -8,9 +8,8 @@ mod rebalance;
 
 use std::sync::Arc;
 
-use oxkeeper_common::queries::CONTROL;
-pub use oxkeeper_replica::control::{Answer, Control, Found, Sessions};
-pub use oxkeeper_replica::rate_limits::{Rate, RateLimit, Target};
+use oxkeeper_api::control::{Answer, Control, Found, Sessions};
+use oxkeeper_api::queries::CONTROL;
 
 pub use self::lock_commands::LOCK_COMMAND_MARK;
 pub use self::rebalance::Rebalanced;

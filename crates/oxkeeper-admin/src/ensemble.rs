@@ -19,6 +19,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use oxkeeper_api::report;
 use oxkeeper_client::{Access, ConnectString, HostPort, Target};
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::{ServerId, Zxid};
@@ -35,7 +36,6 @@ use crate::answers::{
 use crate::four_letter::{self, Refusal};
 use crate::join_all;
 use crate::local_process;
-use crate::report;
 use crate::settings::{self, Settings};
 use crate::text::server_list;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use oxkeeper_common::queries::{EVENTS, answers};
+use oxkeeper_api::queries::{EVENTS, answers};
+use oxkeeper_api::retention::{gravity, keep_gravest};
 use oxkeeper_proto::ServerId;
-use oxkeeper_replica::events::{gravity, keep_gravest};
 use serde::{Deserialize, Serialize};
 
 use crate::ensemble::{Inspector, QueryError, Server};

@@ -3,11 +3,11 @@
 use std::io;
 use std::time::Duration;
 
+use oxkeeper_api::report;
+use oxkeeper_api::report::Report;
 use oxkeeper_client::{Access, HostPort};
 use tokio::runtime::Builder;
 use tokio::time::timeout;
-
-use crate::report::{self, Report};
 
 pub use oxkeeper_client::words::{Refusal, ask_any, mode};
 

@@ -271,7 +271,7 @@ mod tests {
     use oxkeeper_client::HostPort;
 
     use super::*;
-    use crate::report::Report;
+    use oxkeeper_api::report::Report;
 
     /// One server for each letter: Leader, Serving, Observing, Not serving, Down, Timeout, or ? for
     /// no address.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_common::queries::{HOT_PATHS, answers};
+use oxkeeper_api::queries::{HOT_PATHS, answers};
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 

@@ -77,4 +77,3 @@ pub mod tracker;
 
 pub use finding::{Finding, Level};
 pub use oxkeeper_common::{Error, ErrorKind, join_all, now_ms};
-pub use oxkeeper_config::report;

@@ -4,8 +4,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use oxkeeper_api::queries::ZAB_STATE;
 use oxkeeper_client::{ConnectString, HostPort};
-use oxkeeper_common::queries::ZAB_STATE;
 use oxkeeper_proto::ServerId;
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use oxkeeper_config::reload::{Answer, Outcome, Request, pid_in_socket_name};
+use oxkeeper_api::reload::{Answer, Outcome, Request, pid_in_socket_name};
 use oxkeeper_files::bounded;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;

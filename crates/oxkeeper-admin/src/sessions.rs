@@ -9,7 +9,7 @@ mod watches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use oxkeeper_common::queries;
+use oxkeeper_api::queries;
 use serde::{Serialize, Serializer};
 
 pub use self::ended::{Ended, EndedSession};

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use oxkeeper_common::queries::{SUBTREE_SIZES, answers};
+use oxkeeper_api::queries::{SUBTREE_SIZES, answers};
 pub use oxkeeper_live_tree::paced::{ChildSize, Sizes};
 use serde::Serialize;
 

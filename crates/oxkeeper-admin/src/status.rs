@@ -1,5 +1,6 @@
 //! The status of an ensemble: one row for each member, and the problems that were found.
 
+use oxkeeper_api::report::SetAside;
 use serde::Serialize;
 
 use crate::answers::Mode;
@@ -8,7 +9,6 @@ use crate::diagnosis::{diagnose, ensembles, fsync_p99, guard};
 use crate::ensemble::{Ensemble, Server, lag, unknown_addresses};
 use crate::health::{Availability, Health, State, any_serves, voters_in};
 use crate::problem::{Kind, Problem};
-use crate::report::SetAside;
 use crate::situation::Situation;
 use crate::text::server_list;
 

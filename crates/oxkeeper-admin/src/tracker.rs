@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use oxkeeper_api::queries::GUARD;
 use oxkeeper_client::diagnostics;
-use oxkeeper_common::queries::GUARD;
 use tokio::time::{sleep, timeout};
 
 use self::trend::Trend;

@@ -20,13 +20,13 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use oxkeeper_admin::ensemble::Server;
+use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::manifest::{Ensemble, Recorded};
 use oxkeeper_backup::upload::{SingleSnapshot, add_snapshot_to};
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{
     Activity, AskArgs, Failure, OutputArgs, Verdict, out, outln, output, signals,
 };
-use oxkeeper_config::report::HexZxid;
 use oxkeeper_data_files::progress;
 use oxkeeper_data_files::scratch::Scratch;
 use oxkeeper_host::units::{grouped, size};

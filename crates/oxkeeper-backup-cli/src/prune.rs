@@ -5,13 +5,13 @@ mod delete;
 use std::time::Duration;
 
 use clap::Args;
+use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::age::{self, Ages};
 use oxkeeper_backup::policy::longer_retention;
 use oxkeeper_backup::retention::{self, Window};
 use oxkeeper_backup::verify::{self, Chain};
 use oxkeeper_backup::{Catalog, Manifest};
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Table, Verdict, errln, out, output};
-use oxkeeper_config::report::HexZxid;
 use oxkeeper_host::units::{count, exact_duration, size};
 use serde::Serialize;
 

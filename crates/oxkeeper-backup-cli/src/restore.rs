@@ -13,6 +13,7 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
+use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::replay::znode_count;
 use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
@@ -22,7 +23,6 @@ use oxkeeper_cli_common::{
 };
 use oxkeeper_config::BackupSettings;
 use oxkeeper_config::members_file::MembersFile;
-use oxkeeper_config::report::HexZxid;
 use oxkeeper_data_files::new_directory::{Obstacle, Staging, Target};
 use oxkeeper_data_files::progress;
 use oxkeeper_host::units::grouped;

@@ -3,11 +3,11 @@
 use clap::Args;
 use oxkeeper_admin::backup::{Backup as Reported, stale};
 use oxkeeper_admin::problem::{Kind, Problem};
+use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::policy::{self, Policy};
 use oxkeeper_cli_common::{
     Activity, AskArgs, Failure, OutputArgs, Verdict, block_on, out, output, terminal,
 };
-use oxkeeper_config::report::HexZxid;
 use oxkeeper_data_files::backups::summary::summarize;
 use oxkeeper_files::escape;
 use serde::Serialize;

@@ -3,8 +3,6 @@
 //! It is internal to Oxkeeper, and its API may change in any release.
 
 mod error;
-#[cfg(feature = "queries")]
-pub mod queries;
 mod quoting;
 #[cfg(feature = "tasks")]
 mod tasks;

@@ -11,12 +11,12 @@ macro_rules! default_text {
         $text
     };
     ({switch $field:ident}) => {
-        if oxkeeper_replica::limits::LimitSettings::DEFAULT.$field { "true" } else { "false" }
+        if oxkeeper_api::settings::LimitSettings::DEFAULT.$field { "true" } else { "false" }
     };
     ({$($field:ident).+}) => {{
         // The fields have several integer types, of which `i64` is one.
         #[allow(clippy::unnecessary_cast)]
-        const NUMBER: i64 = oxkeeper_replica::limits::LimitSettings::DEFAULT$(.$field)+ as i64;
+        const NUMBER: i64 = oxkeeper_api::settings::LimitSettings::DEFAULT$(.$field)+ as i64;
         const TEXT: &super::Decimal = &super::Decimal::new(NUMBER);
         TEXT.as_str()
     }};

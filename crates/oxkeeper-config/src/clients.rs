@@ -4,10 +4,9 @@
 
 use std::ops::{Deref, DerefMut};
 
+use oxkeeper_api::settings::{KeeperSettings, LimitSettings};
+use oxkeeper_proto::client::MultiReadLimits;
 use oxkeeper_proto::ensemble::HostPort;
-use oxkeeper_replica::KeeperSettings;
-use oxkeeper_replica::limits::LimitSettings;
-use oxkeeper_state::serve::MultiReadLimits;
 
 use super::LoadError;
 use super::settings::Settings;

@@ -1,7 +1,7 @@
 //! The settings `oxkeeper.guard` and `oxkeeper.memoryLimit`.
 
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_host::units::parse_size;
-use oxkeeper_replica::guard::Mode;
 
 use crate::LoadError;
 use crate::settings::Settings;
@@ -12,11 +12,11 @@ const MEMORY_LIMIT: &str = "oxkeeper.memoryLimit";
 const MIN_MEMORY_BYTES: u64 = 64 << 20;
 
 /// Reads `oxkeeper.guard`. An empty value counts as unset, as templates produce it.
-pub(super) fn read_mode(settings: &Settings) -> Result<Mode, LoadError> {
+pub(super) fn read_mode(settings: &Settings) -> Result<GuardMode, LoadError> {
     let Some(setting) = settings.process(KEY).filter(|it| !it.text.is_empty()) else {
-        return Ok(Mode::default());
+        return Ok(GuardMode::default());
     };
-    Mode::from_name(&setting.text).ok_or_else(|| {
+    GuardMode::from_name(&setting.text).ok_or_else(|| {
         let message = format!("{KEY} has the unknown value {:?}", setting.text);
         setting.wrong(message, "Use enforce, warn or off")
     })

@@ -12,24 +12,22 @@
 //! | [`compat`] | lists the differences between the releases that `oxkeeper.compat` can name |
 //! | [`java_logging`] | reads `logback.xml` and `log4j.properties` |
 //! | [`members_file`] | reads the file in which the Kubernetes operator records an ensemble |
-//! | [`reload`] | defines the messages between `oxkeeper reload` and the server |
-//! | [`report`] | defines the answer to `oxst`, which the server writes and the tools read |
 //! | [`voters`] | reads the file that lists the servers that have had a vote |
 //!
 //! `docs/internals/recipes.md` lists the steps for a new setting.
 //!
 //! Source: `docs/spec/operations.md` 1, `docs/spec/quorum-protocol.md` 3.4.
 //!
-//! This crate is internal, but `oxkeeper-server` re-exports all of it, so its API must not break.
+//! This crate is internal, apart from loading a [`ServerConfig`] for `oxkeeper_server::Server::start`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use oxkeeper_api::rate::{Rate, Target};
+use oxkeeper_api::settings::KeeperSettings;
 use oxkeeper_files::{bounded, text};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
-use oxkeeper_replica::KeeperSettings;
-use oxkeeper_replica::rate_limits::{Rate, Target};
 
 mod audit;
 mod backup;
@@ -56,8 +54,6 @@ pub mod properties;
 mod quorum;
 #[doc(hidden)]
 pub mod rate_limits;
-pub mod reload;
-pub mod report;
 mod rules;
 mod secret_files;
 mod security;
@@ -129,7 +125,7 @@ pub struct ServerConfig {
     /// `oxkeeper.rateLimits`.
     pub rate_limits: Vec<(Target, Rate)>,
     /// `oxkeeper.guard`.
-    pub guard: oxkeeper_replica::guard::Mode,
+    pub guard: oxkeeper_api::settings::GuardMode,
     /// `oxkeeper.memoryLimit` in bytes, if it is set.
     pub memory_limit: Option<u64>,
     /// Whether `java.net.preferIPv4Stack` keeps the server's ports on IPv4.

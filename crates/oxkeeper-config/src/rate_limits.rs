@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 use std::num::NonZeroU64;
 
+use oxkeeper_api::rate::{Rate, Target};
 use oxkeeper_host::units::parse_size;
-use oxkeeper_replica::rate_limits::{Rate, Target};
 
 use crate::settings::{Setting, Settings};
 use crate::{Warning, WarningKind};

@@ -10,8 +10,9 @@ mod reclaim;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_proto::Zxid;
-use oxkeeper_replica::guard::{Level, Mode};
+use oxkeeper_replica::guard::Level;
 use oxkeeper_replica::{Input, Shared};
 use oxkeeper_state::Walk;
 use oxkeeper_storage::purge::urgent;
@@ -295,7 +296,7 @@ impl<D: Disk> SpaceKeeper<D> {
 
     /// Measures `dir`, unless the guard is off.
     pub fn space(&self, dir: Dir) -> Option<Space> {
-        (self.shared.guard.mode() != Mode::Off).then(|| self.disk.space(dir)).flatten()
+        (self.shared.guard.mode() != GuardMode::Off).then(|| self.disk.space(dir)).flatten()
     }
 
     /// The part of the next snapshot that takes no space yet.

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_backup::restore::EPOCH_MARGIN;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 use oxkeeper_proto::{Epoch, Epochs, Zxid};
-use oxkeeper_replica::guard::Mode;
 use oxkeeper_replica::lineage::has_client_znodes;
 use oxkeeper_replica::{ClientPortSettings, Now, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::State;
@@ -37,7 +37,7 @@ pub struct NodeSettings {
     /// Settings of an ensemble member, or `None` for a standalone server.
     pub zab: Option<oxkeeper_zab::Config>,
     /// `oxkeeper.guard` at the start.
-    pub guard: Mode,
+    pub guard: GuardMode,
     /// The hash seed of the watch table. Clients must not know it, or they could force collisions.
     pub watch_seed: u64,
     /// Returns random numbers, for a new ensemble id and to vary the members' snapshot thresholds.

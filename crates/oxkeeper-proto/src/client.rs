@@ -368,6 +368,34 @@ pub fn put_notification(out: &mut Vec<u8>, zxid: Zxid, kind: EventKind, path: &s
     });
 }
 
+/// Limits of one multiRead. A request that exceeds one fails as a whole with BadArguments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MultiReadLimits {
+    /// `multiRead.maxOps`: maximum number of reads; 0 or less means no limit.
+    pub max_ops: i64,
+    /// `multiRead.maxResponseBytes`: maximum size of the data and the child names that are
+    /// returned; 0 or less means no limit.
+    pub max_response_bytes: i64,
+}
+
+impl Default for MultiReadLimits {
+    fn default() -> Self {
+        MultiReadLimits::DEFAULT
+    }
+}
+
+impl MultiReadLimits {
+    /// The defaults of Apache ZooKeeper 3.9.7.
+    pub const DEFAULT: MultiReadLimits =
+        MultiReadLimits { max_ops: 1000, max_response_bytes: 64 << 20 };
+
+    /// [`Self::max_response_bytes`] as a size, which is `usize::MAX` if there is no limit.
+    pub fn reply_limit(&self) -> usize {
+        let limit = usize::try_from(self.max_response_bytes).ok();
+        limit.filter(|limit| 0 < *limit).unwrap_or(usize::MAX)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

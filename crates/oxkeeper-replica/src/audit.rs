@@ -39,7 +39,7 @@ pub enum AuditEvent {
         /// The result of the transaction.
         outcome: Outcome,
     },
-    /// An operator has changed something with a [`crate::control::Control`].
+    /// An operator has changed something with a [`oxkeeper_api::control::Control`].
     Control {
         /// `None` for a reload of the configuration.
         caller: Option<crate::control::Caller>,

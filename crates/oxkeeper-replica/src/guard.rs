@@ -32,40 +32,12 @@ mod tests;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_proto::{ServerId, SessionId};
 use parking_lot::Mutex;
 
 pub use budget::{MemorySample, MemoryUse, Pressure};
 pub use oxkeeper_state::memory::Level;
-
-/// The value of `oxkeeper.guard`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Mode {
-    /// Requests are refused.
-    #[default]
-    Enforce,
-    /// Requests that would be refused are counted and reported, and then served.
-    Warn,
-    /// Nothing is refused or reported.
-    Off,
-}
-
-impl Mode {
-    /// The name in `zoo.cfg`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Mode::Enforce => "enforce",
-            Mode::Warn => "warn",
-            Mode::Off => "off",
-        }
-    }
-
-    /// Parses a name in any case.
-    pub fn from_name(name: &str) -> Option<Mode> {
-        let modes = [Mode::Enforce, Mode::Warn, Mode::Off];
-        modes.into_iter().find(|mode| mode.name().eq_ignore_ascii_case(name))
-    }
-}
 
 /// How short the memory or the disks are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -129,7 +101,7 @@ pub struct UserGrowth {
 /// The part of the guard that all threads see.
 #[derive(Debug, Default)]
 pub struct Guard {
-    mode: Mutex<Mode>,
+    mode: Mutex<GuardMode>,
     status: Mutex<Status>,
     is_refusing: AtomicBool,
     is_exhausted: AtomicBool,
@@ -141,12 +113,12 @@ pub struct Guard {
 
 impl Guard {
     /// The current mode.
-    pub fn mode(&self) -> Mode {
+    pub fn mode(&self) -> GuardMode {
         *self.mode.lock()
     }
 
     /// Changes the mode, and returns whether it was another one.
-    pub fn set_mode(&self, mode: Mode) -> bool {
+    pub fn set_mode(&self, mode: GuardMode) -> bool {
         std::mem::replace(&mut *self.mode.lock(), mode) != mode
     }
 
@@ -188,7 +160,7 @@ impl Guard {
     /// need the remaining two thirds of the memory beside the data.
     pub fn max_reply_bytes(&self) -> usize {
         let Status { sample, used, .. } = self.status();
-        let sample = sample.filter(|_| self.mode() == Mode::Enforce);
+        let sample = sample.filter(|_| self.mode() == GuardMode::Enforce);
         sample.map_or(usize::MAX, |it| ((it.limit - used.live()).max(it.limit / 16) / 3) as usize)
     }
 

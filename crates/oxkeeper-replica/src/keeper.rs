@@ -1,31 +1,15 @@
-//! Settings of ClickHouse Keeper's extensions, and the paths through which a client detects them.
+//! The limits of ClickHouse Keeper's extensions, and the paths through which a client detects them.
 //!
 //! Source: `docs/spec/keeper-extensions.md` 1.
 
+use oxkeeper_api::settings::KeeperSettings;
+use oxkeeper_proto::client::MultiReadLimits;
 use oxkeeper_proto::keeper::{self, Feature, Features};
 use oxkeeper_proto::{OpCode, Reader};
 use oxkeeper_state::State;
-use oxkeeper_state::serve::{Dialect, MultiReadLimits};
+use oxkeeper_state::serve::Dialect;
 
 use crate::shared::Shared;
-
-/// Settings of ClickHouse Keeper's extensions.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct KeeperSettings {
-    /// `oxkeeper.keeperExtensions`: whether the extensions are offered to clients.
-    pub enabled: bool,
-    /// `oxkeeper.availabilityZone`.
-    pub availability_zone: String,
-    /// Maximum number of operations in a Keeper multiRead: `multiRead.maxOps`, or `None` (no limit)
-    /// if unset. The usual default is ignored, because ClickHouse does not split its requests.
-    pub max_read_ops: Option<i64>,
-    /// Maximum reply size of a Keeper multiRead: `multiRead.maxResponseBytes`, or `None` if unset.
-    /// `None` means 1 GiB, and not the setting's usual default.
-    pub max_response_bytes: Option<i64>,
-    /// `oxkeeper.keeperRemoveRecursive`: whether the feature flags advertise recursive removal.
-    pub advertises_remove_recursive: bool,
-}
 
 /// Keeper's form of multiRead may be this long even if `jute.maxbuffer` is lower. ClickHouse does
 /// not split a multiRead, so reads that work one by one would otherwise fail.
@@ -33,41 +17,31 @@ pub(crate) const MAX_MULTI_READ_BYTES: usize = 128 << 20;
 /// The default limit of the data and names in one reply to ClickHouse.
 const MAX_RESPONSE_BYTES: i64 = 1 << 30;
 
-impl KeeperSettings {
-    /// Returns the subset of `served` to advertise to ClickHouse. Recursive removal is left out by
-    /// default: a removal too large for one transaction is refused, and ClickHouse does not always
-    /// handle that error.
-    pub fn advertised(&self, served: Features) -> Features {
-        match self.advertises_remove_recursive {
-            true => served,
-            false => served.without(Feature::RemoveRecursive),
-        }
-    }
-
-    /// Returns Keeper's limits for the read `op`, or `None` if the usual multiRead limits apply.
-    /// `ListWithData` gets Keeper's limits only for ClickHouse, because Oxkeeper's own tools rely
-    /// on large lists being refused.
-    #[inline]
-    pub(crate) fn read_limits(&self, dialect: Dialect, op: i32) -> Option<MultiReadLimits> {
-        let applies = dialect != Dialect::ZooKeeper && op == OpCode::MultiRead.code()
-            || dialect == Dialect::Keeper && op == OpCode::ListWithData.code();
-        applies.then(|| MultiReadLimits {
-            max_ops: self.max_read_ops.unwrap_or(0),
-            max_response_bytes: self.max_response_bytes.unwrap_or(MAX_RESPONSE_BYTES),
-        })
+/// Returns the subset of `served` to advertise to ClickHouse. Recursive removal is left out by
+/// default: a removal too large for one transaction is refused, and ClickHouse does not always
+/// handle that error.
+pub fn advertised(settings: &KeeperSettings, served: Features) -> Features {
+    match settings.advertises_remove_recursive {
+        true => served,
+        false => served.without(Feature::RemoveRecursive),
     }
 }
 
-impl Default for KeeperSettings {
-    fn default() -> KeeperSettings {
-        KeeperSettings {
-            enabled: true,
-            availability_zone: String::new(),
-            max_read_ops: None,
-            max_response_bytes: None,
-            advertises_remove_recursive: false,
-        }
-    }
+/// Returns Keeper's limits for the read `op`, or `None` if the usual multiRead limits apply.
+/// `ListWithData` gets Keeper's limits only for ClickHouse, because Oxkeeper's own tools rely on
+/// large lists being refused.
+#[inline]
+pub(crate) fn read_limits(
+    settings: &KeeperSettings,
+    dialect: Dialect,
+    op: i32,
+) -> Option<MultiReadLimits> {
+    let applies = dialect != Dialect::ZooKeeper && op == OpCode::MultiRead.code()
+        || dialect == Dialect::Keeper && op == OpCode::ListWithData.code();
+    applies.then(|| MultiReadLimits {
+        max_ops: settings.max_read_ops.unwrap_or(0),
+        max_response_bytes: settings.max_response_bytes.unwrap_or(MAX_RESPONSE_BYTES),
+    })
 }
 
 /// A virtual path below `/keeper`, which the server answers without a znode.
@@ -106,7 +80,7 @@ impl SystemPath {
                 let features = shared.keeper_features();
                 let flags = match xid {
                     keeper::ALL_FEATURES_XID => features,
-                    _ => shared.settings.keeper.advertised(features),
+                    _ => advertised(&shared.settings.keeper, features),
                 };
                 (flags.data().to_vec(), features)
             }

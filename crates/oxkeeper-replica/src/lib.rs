@@ -30,7 +30,7 @@
 //! A *pinned read* is a read whose reply takes several turns of its connection, and which keeps its
 //! own view of the tree. Later writes of its session therefore do not wait for it.
 //!
-//! This crate is internal. Only the types that appear in the API of `oxkeeper-server` are stable.
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 pub mod audit;
 pub mod client;
@@ -55,7 +55,6 @@ pub use client::{Client, Login, Progress};
 pub use connection::{ClientOutput, Connection, Written};
 pub use flow::{limits, rate_limits};
 pub use histogram::Histogram;
-pub use keeper::KeeperSettings;
 pub use limits::FlowLimits;
 pub use metrics::Metrics;
 pub use observe::{

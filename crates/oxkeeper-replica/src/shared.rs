@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 
+use oxkeeper_api::settings::{KeeperSettings, LimitSettings};
 use oxkeeper_proto::keeper::Features;
 use oxkeeper_state::State;
 use oxkeeper_state::auth::AuthSettings;
@@ -14,11 +15,10 @@ use crate::client::statistics::{FrameSizes, Lengths};
 use crate::flow::admission::Admission;
 use crate::flow::budget::OutputBudget;
 use crate::flow::fairness::{Fairness, Load};
-use crate::flow::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
+use crate::flow::limits::{ConnectionThrottle, FlowLimits};
 use crate::flow::pins::Pins;
 use crate::flow::rate_limits::RateLimits;
 use crate::guard::Guard;
-use crate::keeper::KeeperSettings;
 use crate::lease::Lease;
 use crate::observe::activity::Activity;
 use crate::observe::denials::Denials;

@@ -10,7 +10,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_admin::{four_letter, report};
+use oxkeeper_admin::four_letter;
+use oxkeeper_api::report;
 use oxkeeper_cli_common::{Failure, OutputArgs, ServersArgs, errln, outln, output};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_host::http::StatusCode;

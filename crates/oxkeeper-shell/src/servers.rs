@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_admin::controls::Control;
 use oxkeeper_admin::ensemble::{Inspector, Server};
 use oxkeeper_admin::join_all;
 use oxkeeper_admin::sessions::{Clients, Selection};
+use oxkeeper_api::control::Control;
 use oxkeeper_proto::SessionId;
 
 use crate::Settings;

@@ -7,9 +7,10 @@ use std::num::NonZeroU64;
 use std::sync::mpsc;
 use std::sync::mpsc::Receiver;
 
+use oxkeeper_api::control::{Answer, Closing, Control};
+use oxkeeper_api::rate::{Rate, Target};
 use oxkeeper_replica::Input;
-use oxkeeper_replica::control::{Answer, Closing, Control, Request};
-use oxkeeper_replica::rate_limits::{Rate, Target};
+use oxkeeper_replica::control::Request;
 
 use crate::check::controls;
 use crate::clients::port::address;

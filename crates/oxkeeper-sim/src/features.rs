@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use oxkeeper_replica::limits::LimitSettings;
-use oxkeeper_replica::{EnsembleRules, FlowLimits, KeeperSettings, NewSessions};
+use oxkeeper_api::settings::{KeeperSettings, LimitSettings};
+use oxkeeper_replica::{EnsembleRules, FlowLimits, NewSessions};
 use oxkeeper_zab::{Failover, ObserverRules};
 
 use crate::plan::Wishes;
@@ -344,9 +344,7 @@ impl Features {
 
     /// The settings of ClickHouse Keeper's extensions for one server.
     pub fn keeper_settings(&self, server: usize) -> KeeperSettings {
-        let mut settings = KeeperSettings::default();
-        settings.enabled = self.has_extensions(server);
-        settings
+        KeeperSettings { enabled: self.has_extensions(server), ..KeeperSettings::default() }
     }
 
     /// The observer settings of one server.

@@ -21,7 +21,9 @@ pub mod work;
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 
-use oxkeeper_proto::client::{Id, ReadRequest, ReplyHeader, RequestHeader, XID_PING, perms};
+use oxkeeper_proto::client::{
+    Id, MultiReadLimits, ReadRequest, ReplyHeader, RequestHeader, XID_PING, perms,
+};
 use oxkeeper_proto::extensions::{PageRequest, copying};
 use oxkeeper_proto::jute::{put_buffer, put_int, put_string};
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader, SessionId, Stat, Zxid};
@@ -36,7 +38,7 @@ pub use keeper::Dialect;
 pub use keeper_stream::{KeeperStream, StreamLimits, StreamPart};
 use long_read::Gap;
 pub use long_read::{LongRead, Step, estimate_names};
-pub use multi_read::MultiReadLimits;
+pub use multi_read::estimate_multi_read;
 pub use set_watches::WatchesPosition;
 
 /// A pattern for all operations but the reads. Unlike `_`, it does not match a new operation.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::reload::{Target, reload};
+use oxkeeper_api::reload::{Outcome, Request};
 use oxkeeper_cli_common::{Failure, OutputArgs, block_on, errln, outln, output};
-use oxkeeper_config::reload::{Outcome, Request};
 use oxkeeper_host::units::{parse_timeout, plain_count};
 
 const AFTER_HELP: &str = "\

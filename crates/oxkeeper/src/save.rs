@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::reload::reload;
+use oxkeeper_api::reload::Request;
 use oxkeeper_cli_common::{Failure, OutputArgs, block_on, outln, output};
-use oxkeeper_config::reload::Request;
 use oxkeeper_host::units::parse_timeout;
 use serde_json::json;
 

@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use clap::{ArgGroup, Args};
 use oxkeeper_admin::answers::SessionId;
-use oxkeeper_admin::controls::Rate;
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::sessions::{Clients, Detail, Selection, Session, host, lists_in_pages};
+use oxkeeper_api::rate::Rate;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output};
 use oxkeeper_config::rate_limits::parse_rate;

@@ -9,9 +9,9 @@ use clap::Args;
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::health::{self, Health};
 use oxkeeper_admin::problem::{Group, Severity};
-use oxkeeper_admin::report::SetAside;
 use oxkeeper_admin::status::{Overview, Row, Status};
 use oxkeeper_admin::tracker::Tracker;
+use oxkeeper_api::report::SetAside;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, output, terminal};
 use oxkeeper_host::units::{parse_timeout, size};
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use oxkeeper_api::control::{Closing, MAX_SESSIONS, ROUND_MS};
 use oxkeeper_proto::SessionId;
-use oxkeeper_replica::control::{Closing, MAX_SESSIONS, ROUND_MS};
 use tokio::time::sleep;
 
 use super::{Control, Controls, Found, Sessions};

@@ -4,6 +4,7 @@
 
 use std::fmt;
 
+use oxkeeper_api::report::Recent;
 use oxkeeper_host::units::{duration, grouped};
 
 use crate::answers::Mode;
@@ -13,7 +14,6 @@ use crate::problem::thresholds::{
     REFUSED_CONNECTIONS, RESTARTS, ROUTINE_PERCENT,
 };
 use crate::problem::{Kind, Problem, Severity};
-use crate::report::Recent;
 
 /// Events that have reached their threshold. The graver of two bursts is the greater.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

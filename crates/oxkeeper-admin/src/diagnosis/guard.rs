@@ -4,6 +4,7 @@
 
 use std::cmp::Reverse;
 
+use oxkeeper_api::report::{Guard, GuardLevel, GuardMemory, GuardUser, Recent};
 use oxkeeper_common::quote;
 use oxkeeper_host::units::{count, size};
 
@@ -11,7 +12,6 @@ use crate::answers::Mode;
 use crate::ensemble::Server;
 use crate::problem::thresholds::BURST_PAUSE_MS;
 use crate::problem::{Kind, Problem, Severity};
-use crate::report::{Guard, GuardLevel, GuardMemory, GuardUser, Recent};
 use crate::text::name_list;
 
 /// A finding names at most this many subtrees, sessions and hosts.

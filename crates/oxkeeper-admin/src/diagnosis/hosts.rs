@@ -62,7 +62,7 @@ fn clocks(servers: &[Server]) -> Vec<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::Report;
+    use oxkeeper_api::report::Report;
 
     fn subjects(hours: &[i64]) -> Vec<String> {
         let server = |(id, hours): (i64, &i64)| Server {

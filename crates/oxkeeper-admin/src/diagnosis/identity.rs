@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use oxkeeper_api::report::DigestMismatches;
 use oxkeeper_proto::ServerId;
 
 use super::SEE_DIGESTS;
 use crate::answers::{Mode, Phase};
 use crate::ensemble::{Ensemble, Server};
 use crate::problem::{Kind, Problem};
-use crate::report::DigestMismatches;
 use crate::situation::SEE_SPLIT;
 use crate::text::server_list;
 
@@ -128,9 +128,9 @@ mod tests {
     use super::super::diagnose;
     use super::*;
     use crate::answers::Summary;
-    use crate::report::ForeignMember;
-    use crate::report::HexZxid;
-    use crate::report::Report;
+    use oxkeeper_api::report::ForeignMember;
+    use oxkeeper_api::report::HexZxid;
+    use oxkeeper_api::report::Report;
 
     /// A member of ensemble `of` in epoch 2; an empty `mode` means that it does not serve.
     fn member(id: ServerId, mode: &str, of: &str) -> Server {

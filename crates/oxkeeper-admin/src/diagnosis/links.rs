@@ -1,12 +1,12 @@
 //! Finds the links between members that do not work, and quotes their last errors.
 
+use oxkeeper_api::report::LinkError;
 use oxkeeper_host::units::duration;
 use oxkeeper_proto::ServerId;
 
 use crate::ensemble::Server;
 use crate::problem::thresholds::START_GRACE_MS;
 use crate::problem::{Kind, Problem};
-use crate::report::LinkError;
 
 const LINK_ADVICE: &str = "An election that needs this link may fail. Run `oxkeeper check` on both \
                            hosts before you restart any member";

@@ -1,6 +1,6 @@
 //! Findings about the memory and the disks of one server.
 
-use oxkeeper_config::report::DataFiles;
+use oxkeeper_api::report::{DataFiles, Usage};
 use oxkeeper_host::units::{duration, size};
 
 use super::waits;
@@ -11,7 +11,6 @@ use crate::problem::thresholds::{
     VERY_SLOW_FSYNC_MS,
 };
 use crate::problem::{Kind, Problem, Severity};
-use crate::report::Usage;
 
 /// A warning says for this long that deleted files were saved again, because a daily clean-up job
 /// will delete them again.

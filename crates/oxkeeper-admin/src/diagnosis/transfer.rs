@@ -1,9 +1,9 @@
 //! Describes how far a member has come with its synchronization, and whether it still moves.
 
+use oxkeeper_api::report::Transfer;
 use oxkeeper_host::units::{duration, size};
 
 use crate::ensemble::Server;
-use crate::report::Transfer;
 
 /// A transfer on which no data has arrived for this long stands still, in ms.
 const STALLED_MS: u64 = 3_000;
@@ -36,7 +36,7 @@ mod tests {
     use oxkeeper_proto::Zxid;
 
     use super::*;
-    use crate::report::HexZxid;
+    use oxkeeper_api::report::HexZxid;
 
     #[test]
     fn the_text_says_how_far_a_transfer_is_and_whether_it_moves() {

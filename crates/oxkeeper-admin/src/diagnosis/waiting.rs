@@ -1,12 +1,12 @@
 //! Puts into words what a server that does not serve reports that it is waiting for.
 
+use oxkeeper_api::report::WaitsFor;
 use oxkeeper_host::units::duration;
 use oxkeeper_proto::ServerId;
 
 use super::transfer;
 use crate::ensemble::Server;
 use crate::problem::{Kind, Problem};
-use crate::report::WaitsFor;
 use crate::text::server_list;
 
 /// Describes a running `server` that does not serve. Without a report, it gives no reason.

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
+use oxkeeper_api::queries::Request;
 use oxkeeper_client::{Access, diagnostics};
-use oxkeeper_common::queries::Request;
 use oxkeeper_host::http::StatusCode;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -6,6 +6,7 @@ use std::io;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use oxkeeper_api::report::{Evidence, Report};
 use oxkeeper_client::{HostPort, TlsFailure};
 use oxkeeper_proto::{ServerId, Zxid};
 
@@ -14,7 +15,6 @@ use crate::admin_server::Admin;
 use crate::answers::{Metrics, Mode, Phase, Summary};
 use crate::four_letter::{self, Refusal};
 use crate::problem::thresholds::MANY_OUTSTANDING;
-use crate::report::{Evidence, Report};
 
 /// The reason why a server gave no answer at its client port.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use oxkeeper_api::report::{Guard, Recent};
+
 use super::Server;
-use crate::report::{Guard, Recent};
 use crate::settings::Settings;
 
 /// The facts that a [`Tracker`](crate::tracker::Tracker) adds to one server.

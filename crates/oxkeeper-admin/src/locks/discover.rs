@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use oxkeeper_api::queries::LOCKS;
 use oxkeeper_client::{Client, Error};
-use oxkeeper_common::queries::LOCKS;
 use oxkeeper_live_tree::paced::{Limits, Znode, walk};
 use oxkeeper_live_tree::path::{contains, join, parent};
 use oxkeeper_state::locks::{Listed, Listing, Summary, Tally, names};

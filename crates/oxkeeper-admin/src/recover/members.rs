@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use oxkeeper_api::report::Report;
 use oxkeeper_client::{Access, ConnectString, HostPort};
 use oxkeeper_config::{Outgoing, QuorumConfig, ServerConfig};
 use oxkeeper_proto::ServerId;
@@ -16,7 +17,6 @@ use super::Outcome;
 use crate::Error;
 use crate::ensemble::{Inspector, Server, Unreachable};
 use crate::join_all;
-use crate::report::Report;
 
 /// The pause between two rounds of questions while the command waits.
 const POLL: Duration = Duration::from_millis(200);

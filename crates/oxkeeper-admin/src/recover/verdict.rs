@@ -224,9 +224,9 @@ mod tests {
 
     use super::*;
     use crate::answers::{Mode, Summary};
-    use crate::report::ForeignMember;
-    use crate::report::HexZxid;
-    use crate::report::Report;
+    use oxkeeper_api::report::ForeignMember;
+    use oxkeeper_api::report::HexZxid;
+    use oxkeeper_api::report::Report;
 
     fn down(id: ServerId) -> Server {
         let address = Some(HostPort { host: "zk".to_owned(), port: 2181 });

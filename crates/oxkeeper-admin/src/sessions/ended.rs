@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use oxkeeper_common::queries::{ENDED_SESSIONS, answers};
+use oxkeeper_api::queries::{ENDED_SESSIONS, answers};
 use serde::Serialize;
 
 use crate::ensemble::{Inspector, Server};

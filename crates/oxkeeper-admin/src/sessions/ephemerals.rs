@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use oxkeeper_common::queries::{EPHEMERAL_PAGE, SESSION_PAGE};
+use oxkeeper_api::queries::{EPHEMERAL_PAGE, SESSION_PAGE};
 
 use super::pages::{self, Range, Rest, allows_fallback};
 use super::{Detail, Selection};

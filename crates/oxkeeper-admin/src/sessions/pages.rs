@@ -1,7 +1,7 @@
 //! Reads the listings that Oxkeeper gives one bounded page at a time.
 
-use oxkeeper_common::queries::answers::{Page, Row};
-use oxkeeper_common::queries::{Request, SESSION_PAGE};
+use oxkeeper_api::queries::answers::{Page, Row};
+use oxkeeper_api::queries::{Request, SESSION_PAGE};
 use serde::de::DeserializeOwned;
 
 use super::Selection;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use oxkeeper_common::queries::answers::FoundWatch;
-use oxkeeper_common::queries::{WATCH_COUNT_PAGE, WATCH_PAGE, WATCHERS};
+use oxkeeper_api::queries::answers::FoundWatch;
+use oxkeeper_api::queries::{WATCH_COUNT_PAGE, WATCH_PAGE, WATCHERS};
 use serde::Serialize;
 
 use super::pages::{self, Range, allows_fallback};

@@ -1,10 +1,10 @@
+use oxkeeper_api::report::{HexZxid, Report};
 use oxkeeper_client::HostPort;
 use oxkeeper_proto::Zxid;
 
 use super::*;
 use crate::ensemble::Ensemble;
 use crate::outsiders::settled;
-use crate::report::{HexZxid, Report};
 use crate::status::Overview;
 
 /// Builds an ensemble from one `ROLE EPOCH ENSEMBLE` for each member. The ensemble `apache` stands

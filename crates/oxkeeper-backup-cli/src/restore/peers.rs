@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_admin::join_all;
+use oxkeeper_api::report;
+use oxkeeper_api::report::Report;
 use oxkeeper_cli_common::{Failure, block_on};
 use oxkeeper_client::{Access, HostPort};
-use oxkeeper_config::report::{self, Report};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use tokio::net::TcpStream;

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::restore::Prepared;
 use oxkeeper_cli_common::point_in_time::with_local_time;
-use oxkeeper_config::report::HexZxid;
 use oxkeeper_data_files::new_directory::Target;
 use oxkeeper_data_files::text::shell_word;
 use oxkeeper_files::escape;

@@ -1,8 +1,8 @@
 //! The results of `backup verify`, as text and as JSON.
 
+use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::verify::{Chain, Checked, Method};
 use oxkeeper_backup::{Error, Manifest};
-use oxkeeper_config::report::HexZxid;
 use oxkeeper_files::escape;
 use oxkeeper_host::units::count;
 use serde::Serialize;

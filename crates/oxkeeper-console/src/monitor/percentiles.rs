@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use oxkeeper_admin::answers::Metrics;
 use oxkeeper_admin::ensemble::{Inspector, Server};
-use oxkeeper_common::queries::LATENCIES;
-use oxkeeper_common::queries::answers::Latencies;
+use oxkeeper_api::queries::LATENCIES;
+use oxkeeper_api::queries::answers::Latencies;
 use parking_lot::Mutex;
 
 /// The time that a percentile covers.

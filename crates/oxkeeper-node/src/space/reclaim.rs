@@ -10,8 +10,9 @@
 
 use std::cell::RefCell;
 
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_proto::Zxid;
-use oxkeeper_replica::guard::{Level, Mode};
+use oxkeeper_replica::guard::Level;
 use oxkeeper_storage::purge::{Keep, urgent};
 use oxkeeper_storage::snapshot_reader::{Discard, snapshot_files};
 use oxkeeper_storage::{
@@ -120,7 +121,7 @@ impl<D: Disk> SpaceKeeper<D> {
         publish: &mut Publish<'_, D>,
     ) -> Result<(), StorageError> {
         self.purge(goal.keep(retain, true))?;
-        if self.shared.guard.mode() != Mode::Enforce || self.is_reached(goal) {
+        if self.shared.guard.mode() != GuardMode::Enforce || self.is_reached(goal) {
             return Ok(());
         }
         if let (Some(job), Snapshots::Of(history)) = (self.running.clone(), goal.snapshots) {

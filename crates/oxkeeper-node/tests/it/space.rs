@@ -1,10 +1,11 @@
 //! Tests of the disk queue on a disk that fills up.
 
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_node::{Done, Op, Started, StoreSettings, load_state};
 use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
 use oxkeeper_proto::{OpCode, Zxid};
 use oxkeeper_replica::Input;
-use oxkeeper_replica::guard::{Level, Mode};
+use oxkeeper_replica::guard::Level;
 use oxkeeper_storage::mem_disk::Capacity;
 use oxkeeper_storage::pinned_logs::PinnedLogs;
 use oxkeeper_storage::{Dir, Disk, MemDisk, StorageError, set_aside};
@@ -149,7 +150,7 @@ fn a_start_on_a_full_disk_loses_nothing_wherever_the_power_fails() {
     for new in [MemDisk::new, MemDisk::with_two_directories] {
         let full = small(new("d"));
         let mut server = Server::purging(&full);
-        server.started.shared.guard.set_mode(Mode::Off);
+        server.started.shared.guard.set_mode(GuardMode::Off);
         server.write(2 * FILL).unwrap_err();
         for nth in 1..40 {
             let mut disk = small(full.copy());

@@ -16,6 +16,7 @@ use oxkeeper_proto::client::{Id, RequestHeader};
 use oxkeeper_state::State;
 use oxkeeper_state::serve::{
     Dialect, LongRead, ReadCall, ReadContext, Reads, ReplyMemory, Served, Step, WatchesPosition,
+    estimate_multi_read,
 };
 
 use super::estimate::{self, FIXED_BYTES};
@@ -50,7 +51,7 @@ impl ReadRequest<'_> {
         let bytes = if dialect.streams(op) {
             stream::whole_reply_bytes(shared).max(LARGE_OUTPUT)
         } else if op == OpCode::MultiRead.code() {
-            shared.settings.limits.multi_read.estimate_reply(state, body)
+            estimate_multi_read(&shared.settings.limits.multi_read, state, body)
         } else {
             estimate::of_read(state, op, body, 0, 0).map_or(LARGE_OUTPUT, |read| read.bytes)
         };
@@ -269,7 +270,8 @@ impl Inner {
         with: impl FnOnce(&ReadCall<'_>, &mut Outgoing) -> T,
     ) -> T {
         let ReadRequest { client, shared, state, header, body } = request;
-        let multi_read = shared.settings.keeper.read_limits(self.dialect(), header.op);
+        let multi_read =
+            crate::keeper::read_limits(&shared.settings.keeper, self.dialect(), header.op);
         let multi_read = multi_read.unwrap_or(shared.settings.limits.multi_read);
         let refusal = &Cell::new(None);
         let context = &ReadContext {

@@ -1,67 +1,6 @@
 //! Throttles of the client port (`docs/spec/client-protocol.md` 16).
 
-use oxkeeper_state::serve::MultiReadLimits;
-
-/// The configurable limits of the client port, with Apache ZooKeeper's names and defaults.
-#[derive(Clone, Debug, PartialEq)]
-pub struct LimitSettings {
-    /// `jute.maxbuffer`: longest frame in bytes.
-    pub max_buffer: usize,
-    /// `globalOutstandingLimit`: with more requests than this in progress, the server stops reading
-    /// from connections that already have a request pending.
-    pub global_outstanding: i64,
-    /// `request_throttle_max_requests`: with this many in progress, new requests wait; 0 is off.
-    pub throttle_max_requests: i64,
-    /// `throttled_op_wait_time` in ms: a request that waited longer fails with -127; 0 is off.
-    pub throttled_op_wait_ms: u64,
-    /// `largeRequestThreshold`: a write above this many bytes counts as large; -1 is off.
-    pub large_threshold: i64,
-    /// `largeRequestMaxBytes`: the maximum total size of large requests in flight. A connection
-    /// whose request would exceed it is closed.
-    pub large_max_bytes: i64,
-    /// `connection_throttle_tokens`; 0 is off.
-    pub connection_tokens: i64,
-    /// `connection_throttle_fill_time` in ms.
-    pub connection_fill_ms: u64,
-    /// `connection_throttle_fill_count`.
-    pub connection_fill_count: i64,
-    /// `connection_throttle_weight_enabled`.
-    pub connection_weights: bool,
-    /// The tokens that a new session takes from the connection throttle.
-    pub connection_weight_new: i64,
-    /// The tokens that a resumed session takes from the connection throttle.
-    pub connection_weight_renewed: i64,
-    /// `multiRead.maxOps` and `multiRead.maxResponseBytes`.
-    pub multi_read: MultiReadLimits,
-    /// Reads with large replies wait once all connections together have this many unsent bytes.
-    pub unsent_output_bytes: usize,
-}
-
-impl LimitSettings {
-    /// The default of each limit. The catalog of settings takes its defaults from here.
-    pub const DEFAULT: LimitSettings = LimitSettings {
-        max_buffer: oxkeeper_proto::jute::DEFAULT_MAX_BUFFER,
-        global_outstanding: 1000,
-        throttle_max_requests: 0,
-        throttled_op_wait_ms: 0,
-        large_threshold: -1,
-        large_max_bytes: 104_857_600,
-        connection_tokens: 0,
-        connection_fill_ms: 1,
-        connection_fill_count: 1,
-        connection_weights: false,
-        connection_weight_new: 3,
-        connection_weight_renewed: 2,
-        multi_read: MultiReadLimits::DEFAULT,
-        unsent_output_bytes: 128 << 20,
-    };
-}
-
-impl Default for LimitSettings {
-    fn default() -> Self {
-        LimitSettings::DEFAULT
-    }
-}
+use oxkeeper_api::settings::LimitSettings;
 
 /// Back-pressure limits on bytes and work. A connection that reaches one is paused. Only
 /// `unread_bytes` closes connections, because notifications cannot be paused.

@@ -4,15 +4,13 @@
 //! order of their arrival. Source: `docs/spec/controls.md` 3.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::IpAddr;
-use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use oxkeeper_api::rate::{Rate, RateLimit, Target};
 use oxkeeper_proto::client::Id;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 
 use crate::flow::debt::Debt;
 use crate::observe::identities::name_of;
@@ -23,59 +21,6 @@ const MAX_LIMITS: usize = 1024;
 pub const MAX_DELAY_US: u64 = 5_000_000;
 /// One second in ns. After a pause, a client may send the traffic of this time at once.
 const SECOND_NS: u64 = 1_000_000_000;
-
-/// The clients to which a limit applies.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Target {
-    /// The clients with this address.
-    Address(IpAddr),
-    /// The clients with this identity, in the form of
-    /// [`crate::observe::identities::identity_names`].
-    Identity(String),
-}
-
-impl fmt::Display for Target {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Target::Address(address) => address.fmt(f),
-            Target::Identity(name) => name.escape_debug().fmt(f),
-        }
-    }
-}
-
-/// The allowed traffic per second. The default is unlimited.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rate {
-    /// The number of requests.
-    pub requests: Option<NonZeroU64>,
-    /// The bytes of requests, and of the replies to reads.
-    pub bytes: Option<NonZeroU64>,
-}
-
-impl fmt::Display for Rate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.requests, self.bytes) {
-            (None, None) => f.write_str("unlimited"),
-            (Some(requests), None) => write!(f, "{requests} requests/s"),
-            (None, Some(bytes)) => write!(f, "{bytes} bytes/s"),
-            (Some(requests), Some(bytes)) => write!(f, "{requests} requests/s and {bytes} bytes/s"),
-        }
-    }
-}
-
-/// A limit in effect.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct RateLimit {
-    /// The limited clients.
-    pub target: Target,
-    /// Their rate.
-    pub rate: Rate,
-    /// Whether the configuration has the same limit, so that it outlives a restart.
-    pub is_configured: bool,
-    /// The number of requests that the limit has delayed.
-    pub delayed: u64,
-}
 
 /// The limits of one server.
 #[derive(Debug, Default)]

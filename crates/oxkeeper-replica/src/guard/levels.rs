@@ -9,14 +9,14 @@ use super::allowances::Allowances;
 use super::hosts::Hosts;
 use super::members::{Ensemble, Resources, Voters};
 use super::recovery::Recovery;
-use super::{Level, MemorySample, MemoryUse, Mode, Shortage, Status};
+use super::{GuardMode, Level, MemorySample, MemoryUse, Shortage, Status};
 
 /// The figures of a server at one moment.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Figures {
     pub me: ServerId,
     pub tick_ms: u64,
-    pub mode: Mode,
+    pub mode: GuardMode,
     /// The live bytes. The guard finds the overhead itself.
     pub used: MemoryUse,
     /// The live bytes that all members have, without local sessions, watches and connections.
@@ -112,7 +112,7 @@ impl Guarding {
         self.keep_accounts(figures);
         self.is_outdated = false;
 
-        let is_enforced = figures.mode == Mode::Enforce;
+        let is_enforced = figures.mode == GuardMode::Enforce;
         self.window = is_enforced.then(|| self.levels.thresholds.proposal_window(self.state_bytes));
         let is_refusing = is_enforced && self.status.is_short();
         if std::mem::replace(&mut self.was_refusing, is_refusing) || is_refusing {

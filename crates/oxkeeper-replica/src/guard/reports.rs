@@ -10,7 +10,7 @@ use oxkeeper_state::memory::{Ledger, NEW_SUBTREES};
 use oxkeeper_state::prepare::Growth;
 
 use super::levels::Guarding;
-use super::{Level, Mode, Status, User, UserGrowth};
+use super::{GuardMode, Level, Status, User, UserGrowth};
 use crate::observe::events::{Event, Kind, Subject};
 
 /// Maximum number of users in a report.
@@ -101,10 +101,10 @@ impl Guarding {
     }
 
     /// Describes the levels that have changed since the last call.
-    pub fn changed_levels(&mut self, mode: Mode) -> Vec<Report> {
+    pub fn changed_levels(&mut self, mode: GuardMode) -> Vec<Report> {
         let Status { memory, disk, .. } = self.status;
         let mut reports = Vec::new();
-        if mode == Mode::Off {
+        if mode == GuardMode::Off {
             return reports;
         }
         let logged = std::mem::replace(&mut self.logged, [memory.level, disk.level]);
@@ -127,7 +127,7 @@ impl Guarding {
                 continue;
             }
             let whose = shortage.member.map(|id| format!(" of member {id}")).unwrap_or_default();
-            let refuses = if mode == Mode::Enforce { "refuses" } else { "would refuse" };
+            let refuses = if mode == GuardMode::Enforce { "refuses" } else { "would refuse" };
             let message = match shortage.level {
                 Level::Normal => format!("There is enough {name} again."),
                 Level::Low => format!("The {name}{whose} is low, but nothing is refused for it."),
@@ -200,12 +200,12 @@ impl Refused {
     }
 
     /// Describes the refusals, unless the guard is off.
-    pub fn report(self, mode: Mode) -> Option<Report> {
+    pub fn report(self, mode: GuardMode) -> Option<Report> {
         let Refused { count, what, reason, subject } = self;
         let refused = match mode {
-            Mode::Enforce => "refused",
-            Mode::Warn => "would have refused",
-            Mode::Off => return None,
+            GuardMode::Enforce => "refused",
+            GuardMode::Warn => "would have refused",
+            GuardMode::Off => return None,
         };
         let message = format!("The guard {refused} {what}, because {reason}.");
         let subtree = subject.path.as_ref().map(|path| format!(" The subtree is {path:?}."));

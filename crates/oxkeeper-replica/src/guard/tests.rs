@@ -80,7 +80,7 @@ fn each_change_of_a_level_is_reported_once() {
     let (mut guard, _) = member(1, SMALL, 0);
     let counts = [100, 160, 165, 180, 180, 10].map(|mebibytes| {
         guard.update(&figures(1, mebibytes), None, 0);
-        guard.changed_levels(Mode::Enforce).len()
+        guard.changed_levels(GuardMode::Enforce).len()
     });
     assert_eq!(counts, [0, 1, 0, 1, 0, 1]);
 }

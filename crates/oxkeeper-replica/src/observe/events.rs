@@ -6,17 +6,16 @@
 //! into one entry, and a full history drops by [`keep_gravest`].
 //! Source: `docs/spec/operations.md` 3.7.
 
-mod retention;
 mod subject;
 
 use std::collections::BTreeMap;
 
+use oxkeeper_api::retention::{gravity, keep_gravest};
 use oxkeeper_proto::{Epoch, ServerId};
 use parking_lot::Mutex;
 
 use crate::time::Now;
 
-pub use retention::{gravity, keep_gravest};
 pub use subject::{MAX_PATH_BYTES, Subject};
 
 /// Maximum number of entries in the history.

@@ -1,14 +1,14 @@
 //! Finds, bans and ends the sessions that an operator closes.
 //!
-//! [`crate::control::Closing`] decides on the order of these steps.
+//! [`oxkeeper_api::control::Closing`] decides on the order of these steps.
 
 use std::collections::BTreeSet;
 
+use oxkeeper_api::control::{Banned, Found, Sessions};
 use oxkeeper_proto::SessionId;
 
 use super::work::{Resume, Work};
 use super::{Now, Output, Replica};
-use crate::control::{Banned, Found, Sessions};
 use crate::observe::ended::{CLOSED_BY_CLIENT, Reason};
 use crate::observe::identities::name_of;
 use crate::{Client, Map};

@@ -2,12 +2,13 @@
 
 use std::sync::atomic::Ordering;
 
+use oxkeeper_api::control::{Answer, Control};
+use oxkeeper_api::rate::{Rate, Target};
 use oxkeeper_proto::SessionId;
 
 use super::{Now, Output, Replica};
 use crate::audit::{self, AuditEvent};
-use crate::control::{Answer, Caller, Control, Request};
-use crate::flow::rate_limits::{Rate, Target};
+use crate::control::{Caller, Request};
 use crate::observe::events::{Event, Kind, Subject};
 use crate::observe::identities::identity_names;
 use crate::shared::Service;

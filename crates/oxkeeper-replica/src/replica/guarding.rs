@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::extensions::{Notice, UNSOLICITED};
 use oxkeeper_proto::quorum::ServerState;
@@ -19,7 +20,7 @@ use crate::guard::decisions::Write;
 use crate::guard::levels::{Figures, Orders};
 use crate::guard::members::Ensemble;
 use crate::guard::reports::{MAX_USERS, Refused, Report};
-use crate::guard::{Level, MemorySample, MemoryUse, Mode, Pressure, User, UserGrowth};
+use crate::guard::{Level, MemorySample, MemoryUse, Pressure, User, UserGrowth};
 
 impl Ensemble for Zab {
     fn leads(&self) -> bool {
@@ -126,7 +127,7 @@ impl Replica {
         self.charge_hosts();
         let figures = self.guard_figures();
         let orders = self.guarding.update(&figures, ensemble(self.sequencer.zab()), now.mono_ms);
-        self.carry_out(orders, figures.mode == Mode::Enforce);
+        self.carry_out(orders, figures.mode == GuardMode::Enforce);
         if !self.has_dropped_tree() {
             for report in self.guarding.changed_levels(figures.mode) {
                 self.record_report(now, report);
@@ -137,7 +138,7 @@ impl Replica {
             let refused = Refused::watches(count, self.connections.by_id(id).map(|it| it.sender()));
             self.report_refused(now, refused, &self.shared.metrics.guard_refused_watches_total);
             // The table may refuse a watch before the level says so.
-            if figures.mode == Mode::Enforce {
+            if figures.mode == GuardMode::Enforce {
                 self.guarding.recovery.note_shortage(now.mono_ms);
             }
         }
@@ -237,7 +238,7 @@ impl Replica {
             return None;
         }
         let mode = self.shared.guard.mode();
-        if mode == Mode::Off || ids.iter().any(Id::is_super) {
+        if mode == GuardMode::Off || ids.iter().any(Id::is_super) {
             return None;
         }
         let state = self.shared.state.read();
@@ -261,7 +262,7 @@ impl Replica {
         let verdict = self.guarding.judge_write(write, now.mono_ms)?;
         let refused = Refused::write(op, client.map(Client::sender), verdict, &growth);
         self.report_refused(now, refused, &self.shared.metrics.guard_refused_writes_total);
-        (mode == Mode::Enforce).then_some((verdict, growth))
+        (mode == GuardMode::Enforce).then_some((verdict, growth))
     }
 
     /// Whether the client's host may have the new `session`, which is then counted.
@@ -277,7 +278,7 @@ impl Replica {
         if let Some(resource) = self.guarding.judge_session(host, is_local, sessions, now.mono_ms) {
             let refused = Refused::session(client.sender(), resource);
             self.report_refused(now, refused, &self.shared.metrics.guard_refused_sessions_total);
-            if mode == Mode::Enforce {
+            if mode == GuardMode::Enforce {
                 return false;
             }
         }

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_host::heap;
-use oxkeeper_replica::guard::Mode;
 use oxkeeper_replica::{Input, Shared};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -57,7 +57,7 @@ pub async fn measure(
         remaining = overhead.min(remaining);
         let is_urgent = limit / 3 * 2 < last.resident && remaining + limit / 32 < overhead;
         let is_due = overhead > 0 && limit / 3 < last.resident && pause_until <= Instant::now();
-        if (is_urgent || is_due) && shared.guard.mode() != Mode::Off {
+        if (is_urgent || is_due) && shared.guard.mode() != GuardMode::Off {
             let (started, shared) = (Instant::now(), shared.clone());
             let _ = spawn_blocking(move || reclaim(&shared)).await;
             pause_until = Instant::now() + INTERVAL.max(started.elapsed() * PAUSE_FACTOR);

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_node::{LoadSettings, NodeSettings, SnapshotSettings, StoreSettings};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
-use oxkeeper_replica::guard::Mode;
 use oxkeeper_replica::shared::MaintenanceLimits;
 use oxkeeper_replica::{Audit, ClientPortSettings, EnsembleRules, NewSessions, ReplicaConfig};
 use oxkeeper_state::prepare::PrepareSettings;
@@ -145,7 +145,7 @@ pub fn new_sessions(config: &ServerConfig) -> NewSessions {
 }
 
 /// Returns `oxkeeper.guard`.
-pub fn guard_mode(config: &ServerConfig) -> Mode {
+pub fn guard_mode(config: &ServerConfig) -> GuardMode {
     config.guard
 }
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use oxkeeper_api::report::{BackupReport, HexZxid};
 use oxkeeper_backup::health::{Problem, Problems};
 use oxkeeper_backup::upload::{Role, Status};
 use oxkeeper_backup_store::{Monitor, wall_ms};
 
-use crate::config::report::{BackupReport, HexZxid};
 use crate::monitor::metrics::Metric;
 
 /// Returns the metrics of a backup in this state.

@@ -23,7 +23,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use oxkeeper_config::report::{self, Evidence, Recent};
+use oxkeeper_api::report;
+use oxkeeper_api::report::{Evidence, Recent};
 use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_replica::Shared;
 use oxkeeper_replica::metrics::Waits;

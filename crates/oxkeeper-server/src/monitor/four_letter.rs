@@ -6,7 +6,7 @@
 
 mod format;
 mod keeper;
-pub use oxkeeper_config::report;
+pub use oxkeeper_api::report;
 #[cfg(test)]
 mod tests;
 mod view;

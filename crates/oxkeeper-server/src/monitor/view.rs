@@ -144,10 +144,10 @@ struct Role {
     /// When a quorum last answered this leader, in ms of the monotonic clock.
     followed_ms: Option<u64>,
     phase: &'static str,
-    transfer: Option<oxkeeper_config::report::Transfer>,
+    transfer: Option<oxkeeper_api::report::Transfer>,
     failed_join: Option<FailedJoin>,
     /// What this member needs from the others before it can serve.
-    waits_for: Option<oxkeeper_config::report::WaitsFor>,
+    waits_for: Option<oxkeeper_api::report::WaitsFor>,
     /// See [`Zab::waits_for_disk`].
     waits_for_disk: bool,
     /// Observers that learn from this server.
@@ -604,7 +604,7 @@ impl ServerView for View<'_> {
         if is_hidden {
             Features::NONE
         } else {
-            shared.settings.keeper.advertised(shared.keeper_features())
+            oxkeeper_replica::keeper::advertised(&shared.settings.keeper, shared.keeper_features())
         }
     }
 

@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use oxkeeper_config::report::LinkError;
+use oxkeeper_api::report::LinkError;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
 use parking_lot::Mutex;

@@ -1,4 +1,4 @@
-//! Answers `oxkeeper reload` and `oxkeeper save` on the socket that [`crate::config::reload`]
+//! Answers `oxkeeper reload` and `oxkeeper save` on the socket that [`oxkeeper_api::reload`]
 //! describes.
 //!
 //! An abstract socket has no file permissions, so the kernel's peer credentials decide who is
@@ -8,6 +8,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
+use oxkeeper_api::reload::{Answer, Outcome, Request, socket_name};
 use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -17,7 +18,6 @@ use tokio::time::{sleep, timeout};
 
 use super::logging;
 use crate::base::random::random;
-use crate::config::reload::{Answer, Outcome, Request, socket_name};
 use crate::config::{Form, Invocation, Loaded};
 use crate::driver::disk::Saver;
 use crate::server::reload::Reloader;

@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
+use oxkeeper_api::control::Control;
+use oxkeeper_api::reload::{Answer, Outcome};
 use oxkeeper_backup_store::Credentials;
 use oxkeeper_proto::client::Id;
-use oxkeeper_replica::control::Control;
 use oxkeeper_state::auth::is_digest_identity;
 
 use super::resources::Resources;
@@ -16,7 +17,6 @@ use crate::auth::peer_access::Logins;
 use crate::auth::security;
 use crate::client::audit::AuditLog;
 use crate::client::port::ClientPort;
-use crate::config::reload::{Answer, Outcome};
 use crate::config::{
     BackupLocation, BackupStoreConfig, Level, Loaded, SecurityConfig, ServerConfig, Warning,
     WarningKind, rate_limits,

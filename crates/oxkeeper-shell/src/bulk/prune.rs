@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use oxkeeper_admin::controls::Control;
+use oxkeeper_api::control::Control;
 use oxkeeper_common::{now_ms, quote};
 use oxkeeper_host::units::{count, grouped, parse_duration, size};
 use oxkeeper_live_tree::bulk::{Criteria, Deleter, Selection};

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::num::NonZeroU64;
 
+use oxkeeper_api::control::Control;
+use oxkeeper_api::rate::Target;
 use oxkeeper_proto::OpCode;
-use oxkeeper_replica::control::Control;
-use oxkeeper_replica::rate_limits::Target;
 use oxkeeper_replica::{Client, Input};
 
 use crate::check::ledger::Ledger;

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use oxkeeper_proto::client::MultiHeader;
+use oxkeeper_proto::client::{MultiHeader, MultiReadLimits};
 use oxkeeper_proto::{Encode, ErrorCode, OpCode, Reader};
 
 use super::{Read, decode, estimate_names, work};
@@ -17,67 +17,39 @@ const RESULT_OVERHEAD: usize = 81;
 /// Longest reply whatever the limits are. The length of a frame is a signed 32-bit number.
 pub(super) const MAX_REPLY_BYTES: usize = i32::MAX as usize - 1024;
 
-/// Limits of one multiRead. A request that exceeds one fails as a whole with BadArguments.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MultiReadLimits {
-    /// `multiRead.maxOps`: maximum number of reads; 0 or less means no limit.
-    pub max_ops: i64,
-    /// `multiRead.maxResponseBytes`: maximum size of the data and the child names that are
-    /// returned; 0 or less means no limit.
-    pub max_response_bytes: i64,
+/// Estimates how many bytes answering the multiRead in `body` appends to the output, including
+/// the bytes that are dropped again when it exceeds a limit. ACLs are not considered.
+pub fn estimate_multi_read(limits: &MultiReadLimits, state: &State, body: &[u8]) -> usize {
+    let (mut bytes, mut payload) = (0, 0);
+    for (op, path) in parse(limits, &mut Reader::new(body)).unwrap_or_default() {
+        let node = path.and_then(|path| state.tree.lookup(&path));
+        let size = node.map_or(0, |node| match op {
+            OpCode::GetData => data_len(state, node),
+            _ => estimate_names(state, node),
+        });
+        payload += size;
+        bytes += RESULT_OVERHEAD + size;
+        if exceeds(payload, limits.max_response_bytes) || bytes > MAX_REPLY_BYTES {
+            break;
+        }
+    }
+    bytes
 }
 
-impl Default for MultiReadLimits {
-    fn default() -> Self {
-        MultiReadLimits::DEFAULT
-    }
-}
-
-impl MultiReadLimits {
-    /// The defaults of Apache ZooKeeper 3.9.7.
-    pub const DEFAULT: MultiReadLimits =
-        MultiReadLimits { max_ops: 1000, max_response_bytes: 64 << 20 };
-
-    /// [`Self::max_response_bytes`] as a size, which is `usize::MAX` if there is no limit.
-    pub fn reply_limit(&self) -> usize {
-        let limit = usize::try_from(self.max_response_bytes).ok();
-        limit.filter(|limit| 0 < *limit).unwrap_or(usize::MAX)
-    }
-
-    /// Estimates how many bytes answering the multiRead in `body` appends to the output, including
-    /// the bytes that are dropped again when it exceeds a limit. ACLs are not considered.
-    pub fn estimate_reply(&self, state: &State, body: &[u8]) -> usize {
-        let (mut bytes, mut payload) = (0, 0);
-        for (op, path) in self.parse(&mut Reader::new(body)).unwrap_or_default() {
-            let node = path.and_then(|path| state.tree.lookup(&path));
-            let size = node.map_or(0, |node| match op {
-                OpCode::GetData => data_len(state, node),
-                _ => estimate_names(state, node),
-            });
-            payload += size;
-            bytes += RESULT_OVERHEAD + size;
-            if exceeds(payload, self.max_response_bytes) || bytes > MAX_REPLY_BYTES {
-                break;
-            }
+/// Returns the reads of a request, each with its path, which may be null.
+fn parse<'a>(limits: &MultiReadLimits, r: &mut Reader<'a>) -> Result<Vec<Part<'a>>, ErrorCode> {
+    let mut parts = Vec::new();
+    loop {
+        let header: MultiHeader = decode(r)?;
+        if header.done {
+            break;
         }
-        bytes
+        let op = OpCode::from_code(header.kind);
+        let op = op.filter(|op| matches!(op, OpCode::GetData | OpCode::GetChildren));
+        parts.push((op.ok_or(ErrorCode::MarshallingError)?, decode(r)?));
+        let _watch: bool = decode(r)?;
     }
-
-    /// Returns the reads of a request, each with its path, which may be null.
-    fn parse<'a>(&self, r: &mut Reader<'a>) -> Result<Vec<Part<'a>>, ErrorCode> {
-        let mut parts = Vec::new();
-        loop {
-            let header: MultiHeader = decode(r)?;
-            if header.done {
-                break;
-            }
-            let op = OpCode::from_code(header.kind);
-            let op = op.filter(|op| matches!(op, OpCode::GetData | OpCode::GetChildren));
-            parts.push((op.ok_or(ErrorCode::MarshallingError)?, decode(r)?));
-            let _watch: bool = decode(r)?;
-        }
-        if exceeds(parts.len(), self.max_ops) { Err(ErrorCode::BadArguments) } else { Ok(parts) }
-    }
+    if exceeds(parts.len(), limits.max_ops) { Err(ErrorCode::BadArguments) } else { Ok(parts) }
 }
 
 type Part<'a> = (OpCode, Option<Cow<'a, str>>);

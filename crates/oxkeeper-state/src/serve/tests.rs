@@ -460,7 +460,8 @@ fn a_small_multi_read_cannot_ask_for_gigabytes() {
     let mut read = |max_ops, max_response_bytes, parts: &[(i32, &str)]| {
         world.multi_read = MultiReadLimits { max_ops, max_response_bytes };
         let reply = world.read(OpCode::MultiRead, &multi_read(parts));
-        let estimate = MultiReadLimits::default().estimate_reply(&world.state, &multi_read(parts));
+        let estimate =
+            estimate_multi_read(&MultiReadLimits::DEFAULT, &world.state, &multi_read(parts));
         reply.map(|body| assert!(body.len() <= estimate + 9))
     };
     let parts = [(4, "/a"), (8, "/a"), (4, "/none")];

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Subcommand;
-use oxkeeper_admin::controls::{Control, Controls, Rebalanced};
+use oxkeeper_admin::controls::{Controls, Rebalanced};
 use oxkeeper_admin::ensemble::Inspector;
+use oxkeeper_api::control::Control;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, block_on, out, output, terminal};
 use oxkeeper_host::units::plain_count;

@@ -5,8 +5,8 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use oxkeeper_admin::recover::History;
-use oxkeeper_admin::report::HexZxid;
 use oxkeeper_admin::text::quote;
+use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::manifest::Range;
 use oxkeeper_backup::{Catalog, Manifest, origin};
 use oxkeeper_backup_cli::backup::StoreArgs;

@@ -2,8 +2,8 @@
 
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_admin::recover::{History, Members, Outcome, answers, is_in_quorum, zxid_of};
-use oxkeeper_admin::report::HexZxid;
 use oxkeeper_admin::text::server_list;
+use oxkeeper_api::report::HexZxid;
 use oxkeeper_cli_common::{Table, output, time};
 use oxkeeper_proto::ServerId;
 use serde::Serialize;

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 
-use oxkeeper_admin::controls::{Found, Sessions, Target};
+use oxkeeper_api::control::{Found, Sessions};
+use oxkeeper_api::rate::Target;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, block_on, output};
 use oxkeeper_config::rate_limits::parse_target;

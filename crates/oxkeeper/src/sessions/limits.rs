@@ -3,7 +3,8 @@
 use std::num::NonZeroU64;
 use std::process::ExitCode;
 
-use oxkeeper_admin::controls::{Control, RateLimit};
+use oxkeeper_api::control::Control;
+use oxkeeper_api::rate::RateLimit;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, block_on, output, terminal};
 use oxkeeper_config::rate_limits::parse_target;

@@ -1,8 +1,7 @@
 //! The budget for the unsent output of all connections.
 
-use oxkeeper_proto::client::MultiHeader;
+use oxkeeper_proto::client::{MultiHeader, MultiReadLimits};
 use oxkeeper_state::apply::Outcome;
-use oxkeeper_state::serve::MultiReadLimits;
 
 use super::back_pressure::{Peer, set_data};
 use super::*;

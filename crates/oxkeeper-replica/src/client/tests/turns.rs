@@ -183,7 +183,7 @@ fn long_reads_that_wait_for_the_output_budget_let_a_light_connection_pass() {
     let mut unsent = Grant::default();
     shared.output_budget.overdraw(&mut unsent, shared.output_budget.limit());
     for peer in &mut peers {
-        assert_eq!(xids(&turns(&shared, peer.send(1, OpCode::GetChildren, 0))), []);
+        assert_eq!(xids(&turns(&shared, peer.send(1, OpCode::GetChildren, 0))), [0; 0]);
     }
     let mut lock = Peer::new(&shared, 99);
     request(&mut lock.input, 1, OpCode::GetChildren, |out| {

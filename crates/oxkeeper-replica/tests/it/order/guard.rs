@@ -1,7 +1,8 @@
 //! The guard refuses only the culprit, in order, on whichever member it arrives.
 
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_replica::Input;
-use oxkeeper_replica::guard::{Level, MemorySample, Mode, User};
+use oxkeeper_replica::guard::{Level, MemorySample, User};
 
 use super::{heard, run, start};
 use crate::world::World;
@@ -133,9 +134,9 @@ fn a_rolling_restart_gives_the_leak_no_new_share() {
 #[test]
 fn the_leader_refuses_for_a_follower_without_a_guard() {
     let mut world = guarded("ensemble 3", &[3]);
-    world.replica(1).shared().guard.set_mode(Mode::Off);
+    world.replica(1).shared().guard.set_mode(GuardMode::Off);
     leak_junk(&mut world).expect("a refusal");
-    world.replica(3).shared().guard.set_mode(Mode::Warn);
+    world.replica(3).shared().guard.set_mode(GuardMode::Warn);
     assert_eq!(leak_junk(&mut world), None);
 }
 

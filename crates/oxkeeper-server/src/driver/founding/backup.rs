@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use oxkeeper_api::report::BackupWait;
 use oxkeeper_backup_store::newest_timeline;
 use oxkeeper_zab::Input as ZabInput;
 use parking_lot::Mutex;
@@ -13,7 +14,6 @@ use tokio::time::sleep;
 use super::{ALLOW_NEW_ENSEMBLE, DECISION_INTERVAL, give, is_empty};
 use crate::base::mailbox::Mailbox;
 use crate::config::members_file::MembersFile;
-use crate::config::report::BackupWait;
 use crate::config::{BackupStoreConfig, ServerConfig, is_consented};
 use crate::driver::task::Event;
 

@@ -1,8 +1,9 @@
 //! Shows the state of the guard, as a report and as metrics.
 
-use oxkeeper_config::report::{Guard, GuardLevel, GuardMemory, GuardResource, GuardUser};
+use oxkeeper_api::report::{Guard, GuardLevel, GuardMemory, GuardResource, GuardUser};
+use oxkeeper_api::settings::GuardMode;
 use oxkeeper_replica::Shared;
-use oxkeeper_replica::guard::{Level, Mode, Shortage, Status, User, UserGrowth};
+use oxkeeper_replica::guard::{Level, Shortage, Status, User, UserGrowth};
 
 use crate::base::memory::MemoryMeter;
 use crate::monitor::metrics::Metric;
@@ -11,8 +12,8 @@ use crate::monitor::metrics::Metric;
 fn status(shared: &Shared) -> Status {
     let (status, normal) = (shared.guard.status(), Shortage::default());
     match shared.guard.mode() {
-        Mode::Off => Status { memory: normal, disk: normal, ..status },
-        Mode::Enforce | Mode::Warn => status,
+        GuardMode::Off => Status { memory: normal, disk: normal, ..status },
+        GuardMode::Enforce | GuardMode::Warn => status,
     }
 }
 
@@ -78,7 +79,7 @@ pub fn used_and_budget(shared: &Shared) -> Option<[i64; 2]> {
 pub fn metrics(shared: &Shared, metrics: &mut Vec<Metric>) {
     let Status { memory, disk, .. } = status(shared);
     let mut push = |name, value| metrics.push(Metric::integer(name, value));
-    push("guard_enforcing", i64::from(shared.guard.mode() == Mode::Enforce));
+    push("guard_enforcing", i64::from(shared.guard.mode() == GuardMode::Enforce));
     push("guard_memory_level", memory.level as i64);
     push("guard_disk_level", disk.level as i64);
     if let Some([used, budget]) = used_and_budget(shared) {

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use oxkeeper_config::report::Recent;
+use oxkeeper_api::report::Recent;
 use rustix::fs::{Mode, OFlags};
 
 use super::window::{HOUR_MS, recent};

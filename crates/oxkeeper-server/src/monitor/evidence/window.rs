@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use oxkeeper_config::report::Recent;
+use oxkeeper_api::report::Recent;
 
 const MINUTE_MS: u64 = 60_000;
 /// Nothing older than this is reported.

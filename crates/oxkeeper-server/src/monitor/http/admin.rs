@@ -34,7 +34,7 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::header::{CONTENT_TYPE, STRICT_TRANSPORT_SECURITY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use oxkeeper_common::queries::{
+use oxkeeper_api::queries::{
     ACTIVITY, Access, CONNECTIONS, ENDED_SESSIONS, EPHEMERAL_PAGE, EVENTS, GUARD, HOT_PATHS,
     LATENCIES, LOCKS, SESSION_PAGE, SUBTREE_SIZES, WATCH_COUNT_PAGE, WATCH_PAGE, WATCHERS,
     ZAB_STATE,

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use oxkeeper_api::control::{Answer, Control};
 use oxkeeper_replica::Input;
-use oxkeeper_replica::control::{Answer, Caller, Control, Request};
+use oxkeeper_replica::control::{Caller, Request};
 use tokio::sync::oneshot;
 
 use super::Inspector;

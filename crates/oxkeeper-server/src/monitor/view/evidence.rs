@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper_config::report::{DataFiles, Evidence, UnreachableVoter, Usage};
+use oxkeeper_api::report::{DataFiles, Evidence, UnreachableVoter, Usage};
 use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{FailedJoin, usage};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use oxkeeper_config::report::{BackupWait, WaitsFor};
+use oxkeeper_api::report::{BackupWait, WaitsFor};
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_zab::Zab;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use oxkeeper_config::report::LinkError;
+use oxkeeper_api::report::LinkError;
 use oxkeeper_names as names;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};

@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use oxkeeper_config::report::{LinkError, UnreachableVoter};
+use oxkeeper_api::report::{LinkError, UnreachableVoter};
 use oxkeeper_names as names;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_proto::failover::SUSPECTING;

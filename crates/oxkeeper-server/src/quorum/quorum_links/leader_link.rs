@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use oxkeeper_config::report::Transfer;
+use oxkeeper_api::report::Transfer;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_proto::quorum::{Packet, PacketKind};

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use oxkeeper_config::report::{HexZxid, Transfer};
+use oxkeeper_api::report::{HexZxid, Transfer};
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 

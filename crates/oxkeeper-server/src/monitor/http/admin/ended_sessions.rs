@@ -1,6 +1,7 @@
 //! The command `ended_sessions`: the sessions that have ended recently.
 
-use oxkeeper_common::queries::answers::{self, Ended};
+use oxkeeper_api::queries::answers;
+use oxkeeper_api::queries::answers::Ended;
 use oxkeeper_replica::ended::EndedSession;
 use serde::{Serialize, Serializer};
 

@@ -1,6 +1,7 @@
 //! The command `events`: the recent history of this server.
 
-use oxkeeper_common::queries::answers::{self, About};
+use oxkeeper_api::queries::answers;
+use oxkeeper_api::queries::answers::About;
 use oxkeeper_replica::events::{Entry, Event, Events, Subject};
 
 use super::queries::{QueryError, Server, number};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use oxkeeper_config::report::{Evidence, Guard};
-use oxkeeper_replica::guard::Mode;
+use oxkeeper_api::report::{Evidence, Guard};
+use oxkeeper_api::settings::GuardMode;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -26,7 +26,7 @@ pub(super) async fn answer(server: Server, _: Query) -> Result<Guard, QueryError
     server.inspector.windows.fill(shared, server.inspector.now().mono_ms, &mut evidence);
     let mut report = evidence.guard.unwrap_or_default();
     guard::fill(&mut report, shared, &server.inspector.memory, true);
-    if shared.guard.mode() != Mode::Off {
+    if shared.guard.mode() != GuardMode::Off {
         report.users = users.into_iter().map(guard::user).collect();
     }
     Ok(report)

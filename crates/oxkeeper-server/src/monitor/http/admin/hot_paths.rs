@@ -4,7 +4,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use oxkeeper_common::queries::answers::{self, HotPaths};
+use oxkeeper_api::queries::answers;
+use oxkeeper_api::queries::answers::HotPaths;
 use oxkeeper_replica::hot_paths::{COLLECT_INTERVAL_MS, HotClient, HotPath, MAX_SAMPLINGS, Report};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};

@@ -1,7 +1,7 @@
 //! The command `latencies`: the buckets of the latency histograms, which `mntr` lacks. Two answers
 //! give the percentiles of the time between them.
 
-use oxkeeper_common::queries::answers::Latencies;
+use oxkeeper_api::queries::answers::Latencies;
 
 use super::queries::{QueryError, Server};
 use super::show::Query;

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use oxkeeper_common::queries::CONTROL;
+use oxkeeper_api::queries::CONTROL;
 use oxkeeper_proto::{ErrorCode, diagnostics};
 use oxkeeper_replica::control::Caller;
 use tokio::task::{block_in_place, spawn_blocking};

@@ -6,9 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper_common::queries::answers::{
-    Ephemeral, Page as Listed, Row, Session, Watch, WatchCount,
-};
+use oxkeeper_api::queries::answers::{Ephemeral, Page as Listed, Row, Session, Watch, WatchCount};
 use oxkeeper_proto::SessionId;
 use oxkeeper_state::page::{EphemeralCursor, Page};
 use oxkeeper_state::path::contains;

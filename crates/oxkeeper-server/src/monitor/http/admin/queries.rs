@@ -140,7 +140,7 @@ pub(super) type Start = fn(Server, Query) -> Pending;
 
 /// Erases the result type of a command, so that it fits into the table of commands.
 pub(super) fn erase<T: Serialize + Send + 'static>(
-    _declaration: oxkeeper_common::queries::Query<T>,
+    _declaration: oxkeeper_api::queries::Query<T>,
     command: impl Future<Output = Result<T, QueryError>> + Send + 'static,
 ) -> Pending {
     Box::pin(async move { Ok(render(command.await?)) })

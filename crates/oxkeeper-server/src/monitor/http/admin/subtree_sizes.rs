@@ -1,7 +1,8 @@
 //! The command `subtree_sizes`: the largest children of a znode.
 
 use axum::http::StatusCode;
-use oxkeeper_common::queries::answers::{self, ChildSize};
+use oxkeeper_api::queries::answers;
+use oxkeeper_api::queries::answers::ChildSize;
 use oxkeeper_state::path;
 use oxkeeper_state::tree::{ScanStep, Size, SizeScan, SubtreeSizes};
 

@@ -4,7 +4,8 @@
 //! from its start to its end, and may have those that come or go meanwhile.
 
 use axum::http::StatusCode;
-use oxkeeper_common::queries::answers::{self, Watchers};
+use oxkeeper_api::queries::answers;
+use oxkeeper_api::queries::answers::Watchers;
 use oxkeeper_proto::SessionId;
 use oxkeeper_state::watch::{FoundWatch, WatchSearch};
 
