@@ -3,6 +3,8 @@
 //!
 //! Source: `docs/spec/operations.md` 2.2, 3.3, 4.2.
 
+pub mod settings;
+
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -18,6 +20,12 @@ pub type SessionId = i64;
 
 /// The key and the metric by which a server says how many paths it has hidden from the caller.
 pub const HIDDEN_PATHS: &str = "hidden_paths";
+
+/// Returns an address without its port and without brackets.
+pub fn host(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.trim_start_matches('[').trim_end_matches(']')
+}
 
 /// What a server says of itself in `srvr`, which is always allowed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -9,10 +9,10 @@ use oxkeeper_host::units::{duration, plain_count, size};
 use serde::Serialize;
 
 use self::advice::{BEHIND, NOT_RESTORABLE};
-use crate::ensemble::{Ensemble, Server};
-use crate::problem::thresholds::{GAP_REPORTED_MS, MIN_OVERDUE_MS, OVERDUE_INTERVALS};
+use crate::ensemble::{Ensemble, Server, name_list};
 use crate::problem::{Kind, Problem};
-use crate::text::{join_names, name_list};
+use crate::text::join_names;
+use crate::thresholds::{GAP_REPORTED_MS, MIN_OVERDUE_MS, OVERDUE_INTERVALS};
 
 const SEE_MANUAL: &str = "See \"Backup and restore\" in the manual";
 

@@ -5,16 +5,15 @@
 
 use oxkeeper_host::units::duration;
 
-use crate::ensemble::{Ensemble, Server, Unreachable, lag};
-use crate::health::{State, voters_in};
-use crate::problem::thresholds::MAX_LAG;
+use crate::ensemble::{Ensemble, Server, State, Unreachable, lag, voters_in};
 use crate::problem::{Kind, Problem, Severity};
 use crate::situation::Situation;
+use crate::thresholds::MAX_LAG;
 
 mod agreement;
 pub(crate) mod bursts;
 pub(crate) mod guard;
-pub(crate) mod hosts;
+mod hosts;
 mod identity;
 mod limits;
 mod links;
@@ -28,7 +27,6 @@ mod waits;
 
 pub use agreement::unlisted_voters;
 pub use identity::ensembles;
-pub(crate) use identity::ensembles_among;
 pub use links::{broken_links, link_problems};
 pub use resources::{disk_percent, free_disk_bytes, fsync_p99};
 

@@ -8,6 +8,7 @@
 
 mod catch_up;
 mod discovery;
+mod groups;
 mod leader;
 mod own_command;
 mod server;
@@ -27,16 +28,18 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 pub(crate) use self::discovery::configured_addresses;
+pub use self::groups::{State, name_list};
+pub(crate) use self::groups::{ensembles_among, voters_in};
 pub use self::server::{Server, Unreachable, is_ours, lag, read_srvr};
 pub use self::tracked::{LastKnown, Tracked};
 use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT};
+use crate::answers::settings::{self, Settings};
 use crate::answers::{
     self, Connection, Dump, HIDDEN_PATHS, Metrics, Mode, Phase, SessionId, Summary,
 };
 use crate::four_letter::{self, Refusal};
 use crate::join_all;
 use crate::local_process;
-use crate::settings::{self, Settings};
 use crate::text::server_list;
 
 /// The timeout for an AdminServer at the default port, which the user has not named.

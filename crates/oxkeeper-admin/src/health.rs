@@ -7,42 +7,15 @@
 mod tolerance;
 
 use oxkeeper_host::units::plain_count;
-use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use serde::Serialize;
 
 use crate::answers::Mode;
 use crate::diagnosis::why_unavailable;
-use crate::ensemble::{Server, Unreachable};
+use crate::ensemble::{Server, State, Unreachable, voters_in};
 use crate::problem::Kind;
 use crate::situation::Situation;
 use crate::text::server_list;
-
-/// What is known about one server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    /// It is standalone, or it leads, follows or observes a quorum.
-    Serving,
-    /// It answered that it is not serving, or that it serves reads only.
-    NotServing,
-    /// Its client port refuses connections, and nothing else shows that it is running.
-    Down,
-    /// It could not be asked. It may be healthy.
-    Unknown,
-}
-
-impl State {
-    /// Returns the state of a server that has been asked.
-    pub fn of(server: &Server) -> State {
-        match &server.unreachable {
-            _ if server.is_working() => State::Serving,
-            Some(Unreachable::Refused) => State::Down,
-            Some(_) => State::Unknown,
-            None if server.is_known() => State::NotServing,
-            None => State::Unknown,
-        }
-    }
-}
 
 /// Whether an ensemble is serving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -114,21 +87,6 @@ pub(crate) fn any_serves(servers: &[Server]) -> bool {
 pub fn reasons(servers: &[Server]) -> Vec<String> {
     let line = |server: &Server| Some(why_unavailable(server, servers)?.to_string());
     servers.iter().filter_map(line).collect()
-}
-
-/// Returns the ids of the participants whose state is one of `states`. One that runs as an
-/// observer does not serve as a participant.
-pub(crate) fn voters_in(
-    config: &EnsembleConfig,
-    servers: &[Server],
-    states: &[State],
-) -> Vec<ServerId> {
-    let of = |it: &Server| match it.mode() {
-        Some(Mode::Observer) => State::NotServing,
-        _ => State::of(it),
-    };
-    let state = |id| servers.iter().find(|server| server.id == Some(id)).map(of);
-    config.voters().filter(|id| states.contains(&state(*id).unwrap_or(State::Unknown))).collect()
 }
 
 fn of_members(config: &EnsembleConfig, servers: &[Server]) -> (Availability, String) {

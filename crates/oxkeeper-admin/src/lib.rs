@@ -7,34 +7,39 @@
 //! Most work starts with an [`ensemble::Inspector`], which finds the members and asks each of them
 //! for its state.
 //!
-//! | module | job |
-//! |---|---|
-//! | [`ensemble`] | finds the members of an ensemble and queries them |
-//! | [`admin_server`], [`four_letter`] | the two ways to query one server |
-//! | [`answers`], [`report`] | parses the answers of both into the same types |
-//! | [`health`] | decides whether an ensemble is serving, or whether that is unknown |
-//! | [`diagnosis`], [`status`] | finds what is wrong with an ensemble |
-//! | [`problem`] | the kinds of findings, their runbooks and their thresholds |
-//! | [`tracker`] | adds what only repeated looks show: trends, and the last state of a dead member |
-//! | [`situation`] | recognizes a split, a cut-off leader and members that have lost their data |
-//! | [`outsiders`] | finds the servers that the member list leaves out |
-//! | [`backup`] | summarizes the state of the continuous backup |
-//! | [`activity`] | measures request rates by operation, path and client |
-//! | [`hot_paths`] | samples the busiest paths |
-//! | [`events`] | merges the members' elections, restarts and other events |
-//! | [`peers`] | shows each member's vote and connections, also without a quorum |
-//! | [`settings`] | finds the settings that differ between members |
-//! | [`sessions`] | lists current and ended sessions, and watches |
-//! | [`controls`] | closes sessions, limits rates and spreads clients |
-//! | [`sizes`] | asks a server for the sizes of a subtree |
-//! | [`locks`] | finds locks, and shows their holders and waiters |
-//! | [`membership`] | adds and removes members, and transfers leadership |
-//! | [`check`] | examines a configuration and the machine that it is for |
-//! | [`migrate`] | plans and verifies a migration from Apache ZooKeeper |
-//! | [`recover`] | continues from one member after a majority has lost its data |
-//! | [`reload`] | asks a server of this machine to reload its configuration |
-//! | [`local_process`] | finds the process behind an address of this machine |
-//! | [`text`] | formats lists and shell words in messages |
+//! A module imports only from the rows before its own, and a test enforces that.
+//!
+//! | module | layer | job |
+//! |---|---|---|
+//! | [`text`], `finding` | answers | the wording of lists, and the results of checks |
+//! | [`thresholds`] | answers | the values from which a figure is a finding |
+//! | [`local_process`] | answers | finds the process behind an address of this machine |
+//! | [`admin_server`], [`four_letter`] | answers | the two ways to query one server |
+//! | [`answers`] | answers | parses the answers of both into the same types |
+//! | [`ensemble`] | ensemble | finds the members of an ensemble and queries them |
+//! | `missing_answers` | ensemble | says which members did not answer, and why |
+//! | [`settings`] | ensemble | finds the settings that differ between members |
+//! | [`problem`] | situation | the kinds of findings, and their runbooks |
+//! | [`situation`] | situation | recognizes a split, a cut-off leader and members that have lost their data |
+//! | [`outsiders`] | situation | finds the servers that the member list leaves out |
+//! | [`diagnosis`] | diagnosis | finds what is wrong with an ensemble |
+//! | [`backup`] | diagnosis | summarizes the state of the continuous backup |
+//! | [`tracker`] | diagnosis | adds what only repeated looks show: trends, and the last state of a dead member |
+//! | [`health`] | health | decides whether an ensemble is serving, or whether that is unknown |
+//! | [`status`] | commands | joins the diagnosis and the health |
+//! | [`activity`] | commands | measures request rates by operation, path and client |
+//! | [`hot_paths`] | commands | samples the busiest paths |
+//! | [`events`] | commands | merges the members' elections, restarts and other events |
+//! | [`peers`] | commands | shows each member's vote and connections, also without a quorum |
+//! | [`sessions`] | commands | lists current and ended sessions, and watches |
+//! | [`controls`] | commands | closes sessions, limits rates and spreads clients |
+//! | [`sizes`] | commands | asks a server for the sizes of a subtree |
+//! | [`locks`] | commands | finds locks, and shows their holders and waiters |
+//! | [`membership`] | commands | adds and removes members, and transfers leadership |
+//! | [`check`] | commands | examines a configuration and the machine that it is for |
+//! | [`recover`] | commands | continues from one member after a majority has lost its data |
+//! | [`migrate`] | commands | plans and verifies a migration from Apache ZooKeeper |
+//! | [`reload`] | commands | asks a server of this machine to reload its configuration |
 //!
 //! There is one diagnosis for all tools. Servers only keep evidence, and this crate turns it into
 //! typed problems with one table of thresholds.
@@ -73,6 +78,7 @@ pub mod situation;
 pub mod sizes;
 pub mod status;
 pub mod text;
+pub mod thresholds;
 pub mod tracker;
 
 pub use finding::{Finding, Level};

@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 
-use crate::ensemble::Server;
-use crate::text::{join_names, name_list};
+use crate::ensemble::{Server, name_list};
+use crate::text::join_names;
 
 /// Returns the reason why a server has left `count` paths out of an answer.
 pub(crate) fn hidden_paths(count: u64) -> String {

@@ -2,7 +2,6 @@
 
 mod group;
 mod kind;
-pub mod thresholds;
 
 use std::fmt;
 

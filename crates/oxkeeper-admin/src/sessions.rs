@@ -19,10 +19,10 @@ pub use self::pages::lists_in_pages;
 pub use self::selection::{Detail, Positions, Selection};
 pub use self::watches::Watch;
 use crate::activity::Activity;
+use crate::answers::settings::Settings;
 use crate::answers::{Connection, Mode, SessionId};
 use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, QueryError, SETTINGS, Server};
 use crate::missing_answers::{MissingAnswers, hidden_paths};
-use crate::settings::Settings;
 use crate::{join_all, now_ms};
 
 /// One session. A field is `None` if no server reports it.
@@ -94,12 +94,6 @@ fn has_one_client_port(settings: &Settings) -> bool {
     ["clientPort", "secureClientPort"]
         .iter()
         .any(|key| settings.get(*key).is_some_and(|it| it == "-1"))
-}
-
-/// Returns an address without its port and without brackets.
-pub fn host(address: &str) -> &str {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    host.trim_start_matches('[').trim_end_matches(']')
 }
 
 impl Clients {

@@ -10,17 +10,17 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use crate::answers::{Mode, Phase};
-use crate::diagnosis::ensembles_among;
-use crate::diagnosis::hosts::{FIX_LOOPBACK, loopback_address};
-use crate::ensemble::{Server, Unreachable};
-use crate::health::{State, voters_in};
+use crate::ensemble::{Server, State, Unreachable, ensembles_among, name_list, voters_in};
 use crate::problem::Kind;
-use crate::text::{name_list, server_list};
+use crate::text::server_list;
 
 const SEE_LEADERS: &str = "See \"Two leaders, or a leader that is cut off\" in the manual";
 const SEE_MAJORITY: &str = "See \"A majority has lost its data\" in the manual";
 /// The advice for members that refuse each other.
 pub(crate) const SEE_SPLIT: &str = "See \"Members belong to different ensembles\" in the manual";
+/// The remedy for an own name that resolves to loopback.
+pub(crate) const FIX_LOOPBACK: &str = "Remove the name from that line of /etc/hosts, or set \
+                                       quorumListenOnAllIPs=true, and restart the server";
 
 /// A state of the whole ensemble that needs an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -249,8 +249,8 @@ fn survivor<'a>(servers: impl Iterator<Item = &'a Server>) -> Option<&'a Server>
 }
 
 fn on_loopback(servers: &[Server]) -> Option<Situation> {
-    let hidden = Vec::from_iter(servers.iter().filter(|it| loopback_address(it).is_some()));
-    let address = loopback_address(hidden.first()?)?;
+    let hidden = Vec::from_iter(servers.iter().filter(|it| it.loopback_address().is_some()));
+    let address = hidden.first()?.loopback_address()?;
     let names = name_list(&hidden);
     (!servers.iter().any(Server::is_working)).then(|| Situation {
         kind: Kind::NameOnLoopback,

@@ -14,10 +14,10 @@ use oxkeeper_client::diagnostics;
 use tokio::time::{sleep, timeout};
 
 use self::trend::Trend;
+use crate::answers::settings::Settings;
 use crate::diagnosis::guard;
 use crate::ensemble::{Ensemble, Inspector, LastKnown, METRICS, SETTINGS, Server, Tracked};
 use crate::join_all;
-use crate::settings::Settings;
 
 /// How often the settings and the super user's credentials are checked.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);

@@ -10,9 +10,9 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{ArgGroup, Args};
-use oxkeeper_admin::answers::SessionId;
+use oxkeeper_admin::answers::{SessionId, host};
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
-use oxkeeper_admin::sessions::{Clients, Detail, Selection, Session, host, lists_in_pages};
+use oxkeeper_admin::sessions::{Clients, Detail, Selection, Session, lists_in_pages};
 use oxkeeper_api::rate::Rate;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output};

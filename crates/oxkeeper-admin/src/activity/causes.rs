@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Activity, Counts, Rates, grown};
 use crate::admin_server::Answer;
-use crate::answers::session_id;
-use crate::sessions::host;
+use crate::answers::{host, session_id};
 
 /// A smaller share of the requests is not reported as missing, because a server's totals and its
 /// connections are not read at the same moment.

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
-use crate::ensemble::Server;
+use crate::ensemble::{Server, name_list};
 use crate::problem::{Kind, Problem, Severity};
 use crate::settings::{self, Difference, Differences};
-use crate::text::{name_list, server_list};
+use crate::text::server_list;
 
 /// Returns the ids in the `server.N` lines of `server`, if it reports them.
 fn listed(server: &Server) -> BTreeSet<ServerId> {

@@ -9,11 +9,11 @@ use oxkeeper_host::units::{duration, grouped};
 
 use crate::answers::Mode;
 use crate::ensemble::Server;
-use crate::problem::thresholds::{
+use crate::problem::{Kind, Problem, Severity};
+use crate::thresholds::{
     BURST_PAUSE_MS, ELECTIONS, EXPIRED_SESSIONS, FAILED_REQUESTS, NEWER_CLIENTS,
     REFUSED_CONNECTIONS, RESTARTS, ROUTINE_PERCENT,
 };
-use crate::problem::{Kind, Problem, Severity};
 
 /// Events that have reached their threshold. The graver of two bursts is the greater.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

@@ -9,10 +9,9 @@ use oxkeeper_common::quote;
 use oxkeeper_host::units::{count, size};
 
 use crate::answers::Mode;
-use crate::ensemble::Server;
-use crate::problem::thresholds::BURST_PAUSE_MS;
+use crate::ensemble::{Server, name_list};
 use crate::problem::{Kind, Problem, Severity};
-use crate::text::name_list;
+use crate::thresholds::BURST_PAUSE_MS;
 
 /// A finding names at most this many subtrees, sessions and hosts.
 const MAX_USERS: usize = 3;

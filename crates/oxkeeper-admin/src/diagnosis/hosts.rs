@@ -3,24 +3,16 @@
 use oxkeeper_host::units::duration;
 
 use crate::ensemble::Server;
-use crate::problem::thresholds::CLOCK_SKEW_MS;
 use crate::problem::{Kind, Problem, Severity};
-
-/// The remedy for an own name that resolves to loopback.
-pub(crate) const FIX_LOOPBACK: &str = "Remove the name from that line of /etc/hosts, or set \
-                                       quorumListenOnAllIPs=true, and restart the server";
-
-/// Returns the loopback address on which the other members cannot reach `server`.
-pub(crate) fn loopback_address(server: &Server) -> Option<&str> {
-    server.evidence()?.loopback_address.as_deref()
-}
+use crate::situation::FIX_LOOPBACK;
+use crate::thresholds::CLOCK_SKEW_MS;
 
 pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
     let mut found = clocks(servers);
     // Without a quorum, this is the situation of the whole ensemble.
     if servers.iter().any(Server::is_working) {
         for server in servers {
-            let Some(address) = loopback_address(server) else { continue };
+            let Some(address) = server.loopback_address() else { continue };
             let text = format!(
                 "its own host name resolves to the loopback address {address}, so the other \
                  members cannot connect to it"

@@ -1,13 +1,13 @@
 //! Findings from the members' `oxst` reports: split ensembles, recoveries and differing digests.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use oxkeeper_api::report::DigestMismatches;
 use oxkeeper_proto::ServerId;
 
 use super::SEE_DIGESTS;
 use crate::answers::{Mode, Phase};
-use crate::ensemble::{Ensemble, Server};
+use crate::ensemble::{Ensemble, Server, ensembles_among};
 use crate::problem::{Kind, Problem};
 use crate::situation::SEE_SPLIT;
 use crate::text::server_list;
@@ -15,22 +15,6 @@ use crate::text::server_list;
 /// The members of each ensemble id, as they report it themselves or as others have heard them.
 pub fn ensembles(ensemble: &Ensemble) -> BTreeMap<&str, Vec<ServerId>> {
     ensembles_among(&ensemble.servers)
-}
-
-/// As [`ensembles`], for any servers. Servers of different ensembles may have the same id.
-pub(crate) fn ensembles_among(servers: &[Server]) -> BTreeMap<&str, Vec<ServerId>> {
-    let reports = || servers.iter().filter_map(|server| server.report.as_ref());
-    // A member's own report is newer than what others have heard of it.
-    let heard: BTreeMap<_, _> = (reports().flat_map(|report| &report.foreign_members))
-        .filter(|foreign| reports().all(|report| report.server_id != Some(foreign.server_id)))
-        .map(|foreign| (foreign.server_id, foreign.ensemble_id.as_str()))
-        .collect();
-    let own = reports().filter_map(|report| report.server_id.zip(report.ensemble_id.as_deref()));
-    let mut ensembles: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (server, id) in own.chain(heard).collect::<BTreeSet<_>>() {
-        ensembles.entry(id).or_default().push(server);
-    }
-    ensembles
 }
 
 /// Why a member does not serve, if the reason is a recovery or another ensemble.

@@ -4,8 +4,8 @@
 use oxkeeper_host::units::count;
 
 use crate::ensemble::Server;
-use crate::problem::thresholds::SEQUENCE_NUMBERS_LEFT;
 use crate::problem::{Kind, Problem, Severity};
+use crate::thresholds::SEQUENCE_NUMBERS_LEFT;
 
 pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
     let evidence = || servers.iter().filter_map(Server::evidence);

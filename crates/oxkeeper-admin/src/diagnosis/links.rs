@@ -5,8 +5,8 @@ use oxkeeper_host::units::duration;
 use oxkeeper_proto::ServerId;
 
 use crate::ensemble::Server;
-use crate::problem::thresholds::START_GRACE_MS;
 use crate::problem::{Kind, Problem};
+use crate::thresholds::START_GRACE_MS;
 
 const LINK_ADVICE: &str = "An election that needs this link may fail. Run `oxkeeper check` on both \
                            hosts before you restart any member";

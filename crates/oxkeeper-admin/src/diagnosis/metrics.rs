@@ -5,8 +5,8 @@ use oxkeeper_storage::verdict::MAY_BE_A_COPY;
 
 use super::SEE_DIGESTS;
 use crate::ensemble::Server;
-use crate::problem::thresholds::{CERTIFICATE_DAYS, DESCRIPTORS_PERCENT};
 use crate::problem::{Kind, Problem};
+use crate::thresholds::{CERTIFICATE_DAYS, DESCRIPTORS_PERCENT};
 
 /// Reports a member that cannot load the transactions that it has acknowledged.
 pub(super) fn lost_tail(server: &Server) -> Option<Problem> {

@@ -5,12 +5,12 @@ use oxkeeper_host::units::{duration, size};
 
 use super::waits;
 use crate::ensemble::{Server, Tracked};
-use crate::problem::thresholds::{
+use crate::problem::{Kind, Problem, Severity};
+use crate::thresholds::{
     DISK_AMPLE_BYTES, DISK_AMPLE_PERCENT, DISK_FULL_BYTES, DISK_FULL_PERCENT, DISK_LOW_PERCENT,
     FREE_INODES, MEMORY_PERCENT, MIN_FSYNCS, MIN_FSYNCS_FOR_P99, SLOW_FSYNC_MS, STALLED_DISK_S,
     VERY_SLOW_FSYNC_MS,
 };
-use crate::problem::{Kind, Problem, Severity};
 
 /// A warning says for this long that deleted files were saved again, because a daily clean-up job
 /// will delete them again.

@@ -11,7 +11,7 @@ const STALLED_MS: u64 = 3_000;
 /// Returns sentences that continue the diagnosis of a synchronizing member.
 pub fn progress(transfer: &Transfer, leader: Option<&Server>) -> String {
     let Transfer { snapshot, bytes, zxid, idle_ms, .. } = *transfer;
-    let leader_zxid = leader.and_then(crate::recover::zxid_of);
+    let leader_zxid = leader.and_then(Server::last_zxid);
     let leader_bytes = leader.and_then(|it| it.metrics.count("approximate_data_size"));
     let extent = match (zxid, leader_zxid, leader_bytes) {
         (Some(zxid), Some(newest), _) => format!(", up to zxid {} of {newest}", zxid.0),

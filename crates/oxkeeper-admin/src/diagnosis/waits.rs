@@ -4,8 +4,8 @@ use oxkeeper_api::report::Wait;
 use oxkeeper_host::units::{count, duration};
 
 use crate::ensemble::Server;
-use crate::problem::thresholds::{BURST_PAUSE_MS, MIN_FSYNCS, VERY_SLOW_ROUND_TRIP_MS, WAITED_MS};
 use crate::problem::{Kind, Problem, Severity};
+use crate::thresholds::{BURST_PAUSE_MS, MIN_FSYNCS, VERY_SLOW_ROUND_TRIP_MS, WAITED_MS};
 
 /// The waits of the last minute for one cause. One long wait is no evidence of a lasting cause.
 struct Waited {

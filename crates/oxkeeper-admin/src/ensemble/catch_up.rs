@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Ensemble, Inspector, Server, lag};
 use crate::join_all;
-use crate::problem::thresholds::{CATCH_UP_MS, MAX_LAG};
+use crate::thresholds::{CATCH_UP_MS, MAX_LAG};
 
 /// The pause before each further `srvr`.
 const PAUSE: Duration = Duration::from_millis(100);

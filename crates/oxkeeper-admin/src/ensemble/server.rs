@@ -14,7 +14,7 @@ use super::Tracked;
 use crate::admin_server::Admin;
 use crate::answers::{Metrics, Mode, Phase, Summary};
 use crate::four_letter::{self, Refusal};
-use crate::problem::thresholds::MANY_OUTSTANDING;
+use crate::thresholds::MANY_OUTSTANDING;
 
 /// The reason why a server gave no answer at its client port.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -104,6 +104,16 @@ pub fn is_ours(version: &str) -> bool {
 impl Server {
     pub(crate) fn at(address: HostPort) -> Server {
         Server { address: Some(address), ..Server::default() }
+    }
+
+    /// Returns the last zxid that it has reported.
+    pub fn last_zxid(&self) -> Option<Zxid> {
+        self.reported().zxid.map(|zxid| zxid.0).or(self.summary.zxid)
+    }
+
+    /// Returns the loopback address on which the other members cannot reach it.
+    pub(crate) fn loopback_address(&self) -> Option<&str> {
+        self.evidence()?.loopback_address.as_deref()
     }
 
     /// Returns only its id and its address, so that it can be looked at again.

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::health::State;
+use crate::ensemble::State;
 
 const SRVR: &str = "Zookeeper version: 3.9.5-, built on x\nConnections: 1\nOutstanding: 0\nZxid: 0x5\nMode: standalone\nNode count: 5\n";
 

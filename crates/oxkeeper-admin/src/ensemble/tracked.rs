@@ -5,7 +5,7 @@ use std::sync::Arc;
 use oxkeeper_api::report::{Guard, Recent};
 
 use super::Server;
-use crate::settings::Settings;
+use crate::answers::settings::Settings;
 
 /// The facts that a [`Tracker`](crate::tracker::Tracker) adds to one server.
 #[derive(Clone, Debug, Default)]

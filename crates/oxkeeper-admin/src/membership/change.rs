@@ -12,8 +12,7 @@ use super::view::View;
 use super::{Membership, joining, plaintext, refused};
 use crate::Error;
 use crate::answers::Mode;
-use crate::ensemble::Server;
-use crate::health::{State, voters_in};
+use crate::ensemble::{Server, State, voters_in};
 use crate::text::server_list;
 
 /// The pause between two queries while a change waits.

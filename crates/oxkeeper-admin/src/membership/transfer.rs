@@ -11,7 +11,8 @@ use super::view::View;
 use super::{Membership, open, refused};
 use crate::Error;
 use crate::answers::Mode;
-use crate::health::{self, State};
+use crate::ensemble::State;
+use crate::health;
 
 /// How long to wait for a new leader before the transfer counts as failed.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,7 +1,7 @@
 //! Keeps the manual and the alerts in step with the kinds and the thresholds.
 
 use super::Kind;
-use super::thresholds::*;
+use crate::thresholds::*;
 
 const RUNBOOKS: &str = include_str!("../../../../docs/operations.md");
 const GUIDE: &str = include_str!("../../../../docs/monitoring.md");

@@ -28,7 +28,7 @@ pub use self::copy::DataCopy;
 pub use self::history::read_history;
 pub use self::members::local_address;
 pub use self::members::{Asker, Members, answers, is_in_quorum, own_keys};
-pub use self::verdict::{Verdict, decide, newest_zxid, warnings_of_serving_member, zxid_of};
+pub use self::verdict::{Verdict, decide, newest_zxid, warnings_of_serving_member};
 use crate::Error;
 
 /// How a run has ended, unless it failed.

@@ -80,7 +80,7 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
             );
         }
     }
-    let newer = ids(&|other| has_vote(other) && zxid_of(other) > Some(history.last_zxid));
+    let newer = ids(&|other| has_vote(other) && other.last_zxid() > Some(history.last_zxid));
     if !newer.is_empty() {
         warnings.push(format!(
             "This ensemble has newer data at {}. The recovery uses the newest data among the \
@@ -130,7 +130,12 @@ fn is_survivor(server: &Server, history: &History) -> bool {
 pub fn newest_zxid(members: &Members, history: &History) -> Zxid {
     let can_lead = |id| members.config.is_voter(id) && members.config.weight(id) > 0;
     let counts = |other: &&Server| is_survivor(other, history) && other.id.is_some_and(can_lead);
-    members.others.iter().filter(counts).filter_map(zxid_of).fold(history.last_zxid, Zxid::max)
+    members
+        .others
+        .iter()
+        .filter(counts)
+        .filter_map(Server::last_zxid)
+        .fold(history.last_zxid, Zxid::max)
 }
 
 /// Warnings for a member that serves, but perhaps not the data that the operator is looking for.
@@ -159,12 +164,6 @@ fn survivor_elsewhere(members: &Members) -> Option<String> {
             server_list(&ids)
         )
     })
-}
-
-/// The last zxid that a server has told.
-pub fn zxid_of(server: &Server) -> Option<Zxid> {
-    let reported = server.report.as_ref().and_then(|report| report.zxid);
-    reported.map(|zxid| zxid.0).or(server.summary.zxid)
 }
 
 fn other_ensemble(ids: &[ServerId], servers: &[&Server]) -> String {

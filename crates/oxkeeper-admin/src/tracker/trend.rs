@@ -8,7 +8,7 @@ use oxkeeper_api::report::Recent;
 use crate::answers::Metrics;
 use crate::diagnosis::fsync_p99;
 use crate::ensemble::{Server, Tracked};
-use crate::problem::thresholds::{REFUSED_CONNECTIONS, SLOW_FSYNC_MS};
+use crate::thresholds::{REFUSED_CONNECTIONS, SLOW_FSYNC_MS};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const TEN_MINUTES: Duration = Duration::from_secs(600);

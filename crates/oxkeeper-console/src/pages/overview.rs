@@ -5,10 +5,9 @@ mod findings;
 mod links;
 mod members;
 
-use oxkeeper_admin::ensemble::Server;
-use oxkeeper_admin::health::{Availability, State};
+use oxkeeper_admin::ensemble::{Server, State, name_list};
+use oxkeeper_admin::health::Availability;
 use oxkeeper_admin::problem::{Group, Problem};
-use oxkeeper_admin::text::name_list;
 
 use super::events;
 use crate::monitor::{Sample, Snapshot, Timing};

@@ -111,7 +111,7 @@ impl Read<'_> {
     ) -> Result<(), ErrorCode> {
         let limits = self.context.limits;
         let (before, mut payload) = (out.len(), 0);
-        let parts = limits.parse(r)?;
+        let parts = parse(&limits, r)?;
         if self.limit.get() < usize::MAX {
             self.afford_parts(&parts, out)?;
         }

@@ -1,7 +1,7 @@
 //! The findings and the outcome of `oxkeeper recover`, as text and as JSON.
 
 use oxkeeper_admin::ensemble::Server;
-use oxkeeper_admin::recover::{History, Members, Outcome, answers, is_in_quorum, zxid_of};
+use oxkeeper_admin::recover::{History, Members, Outcome, answers, is_in_quorum};
 use oxkeeper_admin::text::server_list;
 use oxkeeper_api::report::HexZxid;
 use oxkeeper_cli_common::{Table, output, time};
@@ -59,7 +59,7 @@ impl Member {
             address: server.address.as_ref().map(ToString::to_string),
             state: state.to_owned(),
             ensemble_id: ensemble_id.map(str::to_owned),
-            last_zxid: zxid_of(server).map(HexZxid),
+            last_zxid: server.last_zxid().map(HexZxid),
             znodes: znodes.filter(|_| !is_damaged),
         }
     }

@@ -3,10 +3,8 @@
 use std::collections::BTreeSet;
 
 use oxkeeper_admin::answers::Mode;
-use oxkeeper_admin::ensemble::Server;
-use oxkeeper_admin::health::State;
+use oxkeeper_admin::ensemble::{Server, State, name_list};
 use oxkeeper_admin::problem::{Kind, Problem};
-use oxkeeper_admin::text::name_list;
 
 use crate::monitor::Snapshot;
 use crate::view::format::capitalized;

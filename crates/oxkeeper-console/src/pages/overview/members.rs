@@ -1,10 +1,9 @@
 //! The table of the members, and the settings in which they differ.
 
 use oxkeeper_admin::diagnosis::free_disk_bytes;
-use oxkeeper_admin::ensemble::Server;
 use oxkeeper_admin::ensemble::{LastKnown, lag};
+use oxkeeper_admin::ensemble::{Server, name_list};
 use oxkeeper_admin::problem::Kind;
-use oxkeeper_admin::text::name_list;
 
 use super::links::role;
 use crate::monitor::Snapshot;

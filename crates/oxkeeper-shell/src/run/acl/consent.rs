@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use oxkeeper_admin::sessions::{Session, host};
+use oxkeeper_admin::answers::host;
+use oxkeeper_admin::sessions::Session;
 use oxkeeper_client::{Acl, Error, ErrorCode, perms};
 use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::acl::{Edit, admits, is_alike, of_anyone, or_open};
