@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Failure;
 use crate::context::Context;
-use crate::passwords::Passwords;
+use crate::passwords::{AdminServers, Passwords};
 
 /// The heading of the TLS, SASL and credential flags in `--help`. Each flag names it, because
 /// clap's `next_help_heading` would also apply to a command's own flags that follow these.
@@ -56,7 +56,9 @@ impl AccessArgs {
     pub fn access_to(&self, server: &HostPort) -> Result<Access, Failure> {
         let flags =
             Context { connect: server.to_string(), access: self.clone(), ..Context::default() };
-        Passwords::of_sasl(&flags).fill(flags, Context::default(), &[]).access()
+        Passwords::of_sasl(&flags)
+            .fill(flags, Context::default(), &AdminServers::default())
+            .access()
     }
 
     /// Reads the certificates, keys and JAAS file that the flags name.

@@ -55,11 +55,11 @@ impl fmt::Display for Failure {
     }
 }
 
-impl From<oxkeeper_admin::Error> for Failure {
-    fn from(error: oxkeeper_admin::Error) -> Failure {
+impl From<oxkeeper_common::Error> for Failure {
+    fn from(error: oxkeeper_common::Error) -> Failure {
         let failure = match error.kind {
-            oxkeeper_admin::ErrorKind::InvalidInput => Failure::usage(error.what),
-            oxkeeper_admin::ErrorKind::Failed => Failure::new(error.what),
+            oxkeeper_common::ErrorKind::InvalidInput => Failure::usage(error.what),
+            oxkeeper_common::ErrorKind::Failed => Failure::new(error.what),
         };
         Failure { hint: error.hint, ..failure }
     }

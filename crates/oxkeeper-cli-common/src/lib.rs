@@ -6,7 +6,6 @@
 //! |---|---|
 //! | [`Failure`] | an error message with a hint and an exit code |
 //! | [`ServersArgs`], [`servers`] | `--connect`, `--context`, `--auth` and the TLS and SASL flags |
-//! | [`AskArgs`] | the same with `--admin` and `--timeout`, for commands that inspect an ensemble |
 //! | [`context`] | ensembles that the user has saved under a name |
 //! | [`OutputArgs`] | the flag `-o json` |
 //! | [`output`], [`out!`], [`outln!`], [`errln!`] | JSON, and printing that never panics |
@@ -33,12 +32,12 @@ pub mod context;
 pub mod error_codes;
 mod failure;
 pub mod help;
-mod inspect;
 mod outcome;
 pub mod output;
 pub mod passwords;
 pub mod point_in_time;
 mod progress;
+mod runtime;
 pub mod servers;
 pub mod signals;
 mod stdout;
@@ -50,9 +49,9 @@ pub mod variables;
 pub use access::AccessArgs;
 pub use activity::Activity;
 pub use failure::{Failure, NO_LOCATION};
-pub use inspect::{AskArgs, block_on, single_threaded_runtime};
 pub use outcome::{Format, OutputArgs, Verdict};
 pub use progress::ProgressBar;
+pub use runtime::{block_on, single_threaded_runtime};
 pub use servers::ServersArgs;
 pub use stdout::Out;
 pub use table::Table;

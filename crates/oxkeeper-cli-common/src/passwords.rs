@@ -7,12 +7,20 @@
 use std::path::PathBuf;
 use std::sync::Once;
 
-use oxkeeper_admin::admin_server::AdminAddress;
 use oxkeeper_client::{HostPort, Login};
 use oxkeeper_security::secret::Secret;
 
 use crate::context::Context;
 use crate::{errln, servers};
+
+/// The AdminServers that decide whether a command may use the passwords in variables.
+#[derive(Debug, Default)]
+pub struct AdminServers {
+    /// Those to which the command sends its credentials.
+    pub selected: Vec<HostPort>,
+    /// Those that `OXKEEPER_ADMIN` names.
+    pub in_variable: Vec<HostPort>,
+}
 
 /// Returns the value of a variable, unless it is empty.
 pub(crate) fn variable(name: &str) -> Option<String> {
@@ -56,12 +64,7 @@ impl Passwords {
 
     /// Fills what `flags` leaves open, first with these credentials if its servers and `admins` may
     /// receive them, and then from `saved`. It prints a note if a password is left out for nothing.
-    pub(crate) fn fill(
-        mut self,
-        flags: Context,
-        saved: Context,
-        admins: &[AdminAddress],
-    ) -> Context {
+    pub(crate) fn fill(mut self, flags: Context, saved: Context, admins: &AdminServers) -> Context {
         let outsider = || outsider(&flags.connect).or_else(|| outside_admin(admins));
         if !self.is_empty()
             && let Some(outsider) = outsider()
@@ -111,22 +114,16 @@ fn outsider(connect: &str) -> Option<String> {
 
 /// Returns the first of `admins` on a host that neither `OXKEEPER_CONNECT` nor `OXKEEPER_ADMIN`
 /// names, if the former is set.
-fn outside_admin(admins: &[AdminAddress]) -> Option<String> {
-    let address = |admin: &AdminAddress| match admin {
-        AdminAddress::At(admin) => Some(admin.at.clone()),
-        AdminAddress::Port(_) => None,
-    };
-    let mut selected = admins.iter().filter_map(address).peekable();
-    selected.peek()?;
+fn outside_admin(admins: &AdminServers) -> Option<String> {
+    admins.selected.first()?;
     let mut members = servers_of(&variable("OXKEEPER_CONNECT")?);
-    let own = variable("OXKEEPER_ADMIN").unwrap_or_default();
-    members.extend(own.split(',').filter_map(|text| address(&text.parse().ok()?)));
+    members.extend_from_slice(&admins.in_variable);
     let this_host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let is_member = |admin: &HostPort| {
         let at = |member: &HostPort| HostPort { port: member.port, ..admin.clone() };
         members.iter().any(|member| is_same(&at(member), member, &this_host))
     };
-    selected.find(|admin| !is_member(admin)).map(|admin| admin.to_string())
+    admins.selected.iter().find(|admin| !is_member(admin)).map(|admin| admin.to_string())
 }
 
 fn servers_of(connect: &str) -> Vec<HostPort> {

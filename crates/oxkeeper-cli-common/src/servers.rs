@@ -4,14 +4,13 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 
 use clap::Args;
-use oxkeeper_admin::admin_server::AdminAddress;
 use oxkeeper_client::{Access, ConnectString, ConnectStringError, HostPort, Target};
 use oxkeeper_security::secret::Secret;
 
 use crate::Failure;
 use crate::access::{AccessArgs, SECURITY_HEADING};
 use crate::context::{self, Context};
-use crate::passwords::{Passwords, variable};
+use crate::passwords::{AdminServers, Passwords, variable};
 
 const DEFAULT: &str = "127.0.0.1:2181";
 /// The beginning of a connect string that names SRV records, as in Apache ZooKeeper 3.10.
@@ -90,14 +89,11 @@ impl ServersArgs {
     /// Returns the selected servers and their credentials, with the name of their context if any.
     /// A context's credentials are never used for other servers.
     pub fn chosen(&self) -> Result<(Option<String>, Context), Failure> {
-        self.chosen_with(&[])
+        self.chosen_with(&AdminServers::default())
     }
 
     /// As [`ServersArgs::chosen`], for a command that also sends its credentials to `admins`.
-    pub(crate) fn chosen_with(
-        &self,
-        admins: &[AdminAddress],
-    ) -> Result<(Option<String>, Context), Failure> {
+    pub fn chosen_with(&self, admins: &AdminServers) -> Result<(Option<String>, Context), Failure> {
         let (name, saved) = self.named()?.unwrap_or_else(|| (None, unnamed(DEFAULT.to_owned())));
         let flags = self.own(saved.connect.clone());
         let passwords = Passwords::read(&flags, self.fallback.as_ref().filter(|_| name.is_none()));

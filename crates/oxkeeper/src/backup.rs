@@ -1,10 +1,44 @@
-//! `oxkeeper backup`. The subcommand `run` is here, because it uses the server's log, signals and
-//! metrics. The others are in [`oxkeeper_backup_cli`], which does not depend on the server.
+//! `oxkeeper backup`, and the flags with which any command opens a backup.
+//!
+//! Each command's module declares the flags and the help, calls [`oxkeeper_backup`], and
+//! prints the result. Its function `run` takes a reference to its flags and returns an [`Outcome`].
+//!
+//! | module | job |
+//! |---|---|
+//! | `run` | uploads beside a server that cannot do it itself |
+//! | `status` | says whether the backup works |
+//! | `now` | takes one exact snapshot of a live ensemble |
+//! | `list` | shows what can be restored |
+//! | `verify` | restores chains in memory, and records the results |
+//! | `restore` | writes the data directory of a new ensemble (`restore --to`) |
+//! | `into` | puts a subtree back into a live ensemble (`restore --into`) |
+//! | `history` | shows every change of a znode, or the grouped changes of a subtree |
+//! | `prune` | applies the retention, or deletes a timeline |
+//! | `policy` | shows or changes the retention and the encryption that a timeline demands |
+//! | [`store`] | `--store`, `--time` and `--zxid`, and the errors of reading a backup |
+//! | [`source`] | `--until` and `--path`, and the snapshot, directory or backup that they apply to |
+//! | `common` | times, the default timeline, and the layout of reports |
 
+mod common;
+mod history;
+mod into;
+mod list;
+mod now;
+mod policy;
+mod prune;
+mod restore;
 mod run;
+pub mod source;
+mod status;
+pub mod store;
+mod timeline;
+mod verify;
 
 use clap::{Args, Subcommand};
-use oxkeeper_backup_cli::Outcome;
+use oxkeeper_cli_common::{Failure, Verdict};
+
+/// The result of a subcommand. [`Verdict::Wrong`] is a bad finding that it has already printed.
+pub type Outcome = Result<Verdict, Failure>;
 
 const AFTER_HELP: &str = "\
 A backup is a folder or a bucket that holds snapshots and the transactions between them, so that \
@@ -36,14 +70,27 @@ pub struct BackupArgs {
 #[derive(Subcommand, Debug)]
 enum Task {
     Run(Box<run::RunArgs>),
-    #[command(flatten)]
-    Other(oxkeeper_backup_cli::Task),
+    Status(Box<status::StatusArgs>),
+    Now(Box<now::NowArgs>),
+    List(Box<list::ListArgs>),
+    Verify(Box<verify::VerifyArgs>),
+    Restore(Box<restore::RestoreArgs>),
+    History(Box<history::HistoryArgs>),
+    Prune(Box<prune::PruneArgs>),
+    Policy(Box<policy::PolicyArgs>),
 }
 
 /// Runs the subcommand.
 pub fn run(args: &BackupArgs) -> Outcome {
     match &args.task {
         Task::Run(args) => run::run(args),
-        Task::Other(task) => oxkeeper_backup_cli::run(task),
+        Task::Status(args) => status::run(args),
+        Task::Now(args) => now::run(args),
+        Task::List(args) => list::run(args),
+        Task::Verify(args) => verify::run(args),
+        Task::Restore(args) => restore::run(args),
+        Task::History(args) => history::run(args),
+        Task::Prune(args) => prune::run(args),
+        Task::Policy(args) => policy::run(args),
     }
 }

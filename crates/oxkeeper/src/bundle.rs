@@ -15,9 +15,7 @@ use oxkeeper_admin::ensemble::{Inspector, Server};
 use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_admin::status::Overview;
 use oxkeeper_admin::{join_all, local_process};
-use oxkeeper_cli_common::{
-    Activity, AskArgs, Failure, OutputArgs, block_on, errln, out, outln, output,
-};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, block_on, errln, out, outln, output};
 use oxkeeper_client::Target;
 use oxkeeper_config::properties::{self, Property};
 use oxkeeper_config::{Invocation, ServerConfig};
@@ -27,6 +25,7 @@ use oxkeeper_scripts::environment;
 
 use self::archive::Bundle;
 use self::secrets::Secrets;
+use crate::ask::AskArgs;
 use crate::check::{self, Source};
 use crate::status::Table;
 

@@ -4,14 +4,16 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use oxkeeper_backup_cli::backup::OptionalStoreArgs;
 use oxkeeper_cli_common::time::iso;
 use oxkeeper_cli_common::variables::super_auth;
-use oxkeeper_cli_common::{AskArgs, Failure, OutputArgs, block_on, errln, outln, output};
+use oxkeeper_cli_common::{Failure, OutputArgs, block_on, errln, outln, output};
 use oxkeeper_console::{Console, Error, Notice, Options, Role, SignIn, Tls, user_line};
 use oxkeeper_files::bounded;
 use oxkeeper_security::secret::Secret;
 use serde_json::json;
+
+use crate::ask::AskArgs;
+use crate::backup::store::OptionalStoreArgs;
 
 const AFTER_HELP: &str = "\
 The console is a client of the ensemble. It works without a quorum, and with Apache ZooKeeper. Give \

@@ -12,7 +12,7 @@
 //! | `oxkeeper-console` | `console` |
 //! | `oxkeeper-data-files` | `log`, `snapshot` |
 //! | `oxkeeper-shell` | `shell` |
-//! | `oxkeeper-backup-cli` | `backup` |
+//! | `oxkeeper-backup` | `backup` |
 //! | `oxkeeper-bench` | `bench`, `journal` |
 //! | `oxkeeper-scripts` | `start`, `control`, `ready`, and the names of Apache ZooKeeper's scripts |
 //!
@@ -23,6 +23,7 @@
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
 
+mod ask;
 mod backup;
 mod bundle;
 mod certs;

@@ -9,14 +9,13 @@ use oxkeeper_admin::locks::{self, Contender, Discovered, Found, Queue, Rank, Rec
 use oxkeeper_admin::now_ms;
 use oxkeeper_admin::sessions::{Clients, Selection};
 use oxkeeper_cli_common::variables::super_auth;
-use oxkeeper_cli_common::{
-    Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal,
-};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Table, block_on, output, terminal};
 use oxkeeper_files::escape;
 use oxkeeper_host::units::{duration, plain_count};
 use oxkeeper_live_tree::paced::Limits;
 use oxkeeper_live_tree::path::graft;
 
+use crate::ask::AskArgs;
 use crate::listing;
 
 const AFTER_HELP: &str = "\

@@ -11,13 +11,13 @@ use clap::Args;
 use oxkeeper_admin::recover::{
     self, Asker, DataCopy, History, Members, Outcome, Verdict, read_history, voting_member,
 };
-use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_cli_common::{Activity, Failure, Format, OutputArgs, ServersArgs, block_on, output};
 use oxkeeper_config::{Invocation, Loaded, ServerConfig};
 use oxkeeper_host::units::parse_timeout;
 use oxkeeper_scripts::environment;
 
 use self::report::Recovery;
+use crate::backup::store::StoreArgs;
 
 mod backup;
 mod report;

@@ -15,12 +15,13 @@ use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::sessions::{Clients, Detail, Selection, Session, lists_in_pages};
 use oxkeeper_api::rate::Rate;
 use oxkeeper_cli_common::variables::super_auth;
-use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Table, block_on, output};
 use oxkeeper_config::rate_limits::parse_rate;
 use oxkeeper_host::units::{duration, plain_count};
 use oxkeeper_live_tree::path::contains;
 
 pub use self::watches::{WatchesArgs, watches};
+use crate::ask::AskArgs;
 use crate::listing;
 
 const SESSIONS_HELP: &str = "\

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use oxkeeper_backup_cli::source::{Request, SourceArgs};
 use oxkeeper_cli_common::point_in_time::TimeOrZxid;
 use oxkeeper_cli_common::{
     Failure, Format, Out, OutputArgs, ProgressBar, Verdict, out, outln, terminal,
@@ -13,6 +12,7 @@ use oxkeeper_data_files::files::{self, Kind};
 use oxkeeper_data_files::snapshot::{self, Difference};
 use oxkeeper_host::units::{count, grouped};
 
+use crate::backup::source::{Request, SourceArgs};
 use crate::log::print_json_line;
 
 const AFTER_HELP: &str = "\

@@ -12,8 +12,10 @@ use oxkeeper_admin::problem::{Group, Severity};
 use oxkeeper_admin::status::{Overview, Row, Status};
 use oxkeeper_admin::tracker::Tracker;
 use oxkeeper_api::report::SetAside;
-use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, output, terminal};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, block_on, output, terminal};
 use oxkeeper_host::units::{parse_timeout, size};
+
+use crate::ask::AskArgs;
 
 const AFTER_HELP: &str = "\
 Works with Oxkeeper, Apache ZooKeeper and mixed ensembles. One serving member in --connect is \

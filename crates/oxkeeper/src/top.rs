@@ -8,9 +8,10 @@ use clap::{Args, ValueEnum};
 use oxkeeper_admin::activity::{ClientRate, Counts, ErrorRate, HerdRate, HostRate, Rates, Sample};
 use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_cli_common::variables::super_auth;
-use oxkeeper_cli_common::{Activity, AskArgs, Failure, Table, block_on, output, terminal};
+use oxkeeper_cli_common::{Activity, Failure, Table, block_on, output, terminal};
 use oxkeeper_host::units::parse_timeout;
 
+use crate::ask::AskArgs;
 use crate::status::{NOT_SERVING, require_serving};
 
 mod causes;

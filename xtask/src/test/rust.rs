@@ -23,9 +23,8 @@ const SECURITY: &str = "oxkeeper-security";
 const OPERATOR: &str = "oxkeeper-operator";
 /// The libraries of the tools. The basic part leaves their Rust tests to the external part, so
 /// that its first build is shorter. Its tests of the commands still run their code.
-const TOOLS: [&str; 10] = [
+const TOOLS: [&str; 9] = [
     "oxkeeper-admin",
-    "oxkeeper-backup-cli",
     "oxkeeper-bench",
     "oxkeeper-cli-common",
     "oxkeeper-client",

@@ -15,8 +15,6 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_backup::policy::{BACKUP_RUN, Voters};
-use oxkeeper_backup_cli::Outcome;
-use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_backup_store::Service;
 use oxkeeper_cli_common::{AccessArgs, Failure, OutputArgs, Verdict};
 use oxkeeper_config::{
@@ -28,9 +26,8 @@ use oxkeeper_server::Sidecar;
 use oxkeeper_storage::ReadOnlyDisk;
 
 use self::source::LiveServer;
-
-/// Log filters and JSON logs depend on this name, so it differs from the module path.
-const LOG_TARGET: &str = "oxkeeper_backup_cli::run";
+use crate::backup::Outcome;
+use crate::backup::store::StoreArgs;
 
 const AFTER_HELP: &str = "\
 Runs on the host of a live Apache ZooKeeper 3.6 to 3.10 or Oxkeeper server, and uploads its \
@@ -132,12 +129,11 @@ pub fn run(args: &RunArgs) -> Outcome {
         metrics::serve(listener, service.monitor()).map_err(internal)?;
     }
     let monitor = service.monitor();
-    process
-        .wait(|| tracing::info!(target: LOG_TARGET, "{started}"), move || metrics::text(&monitor));
+    process.wait(|| tracing::info!("{started}"), move || metrics::text(&monitor));
     service.finish();
     match service.monitor().status().zxid {
-        Some(zxid) => tracing::info!(target: LOG_TARGET, "Stopped. The backup reaches zxid {zxid}"),
-        None => tracing::info!(target: LOG_TARGET, "Stopped before any upload was known"),
+        Some(zxid) => tracing::info!("Stopped. The backup reaches zxid {zxid}"),
+        None => tracing::info!("Stopped before any upload was known"),
     }
     // Joining the threads could wait for a file system or a server that hangs.
     std::mem::forget(service);

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use clap::{Arg, Args, Command};
-use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_cli_common::help::{self, markdown};
-use oxkeeper_cli_common::{AskArgs, Failure, OutputArgs, ServersArgs};
+use oxkeeper_cli_common::{Failure, OutputArgs, ServersArgs};
 use oxkeeper_scripts::links::SCRIPTS;
 
 use super::{generate, overview};
+use crate::ask::AskArgs;
+use crate::backup::store::StoreArgs;
 
 /// The fixed parts of the page. A line such as `{commands}` stands for generated text.
 const TEMPLATE: &str = include_str!("reference.md");

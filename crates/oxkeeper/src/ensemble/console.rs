@@ -7,7 +7,6 @@ use std::time::Duration;
 use clap::Parser;
 use oxkeeper_admin::admin_server::{Admin, AdminAddress};
 use oxkeeper_admin::ensemble::Inspector;
-use oxkeeper_backup_cli::backup::OptionalStoreArgs;
 use oxkeeper_cli_common::{Failure, OutputArgs};
 use oxkeeper_client::{Access, ConnectString, HostPort};
 use oxkeeper_console::{Console, Notice, Options};
@@ -16,6 +15,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::layout::Member;
+use crate::backup::store::OptionalStoreArgs;
 
 /// The timeout of one query to one server.
 const QUERY_LIMIT: Duration = Duration::from_secs(2);

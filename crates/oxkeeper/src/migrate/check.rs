@@ -11,13 +11,14 @@ use oxkeeper_admin::migrate::plan::Plan;
 use oxkeeper_admin::migrate::readiness::{self, connect_string, examine_live, features};
 use oxkeeper_admin::migrate::{steps, surroundings, timeouts, tools, way_back};
 use oxkeeper_admin::{Finding, recover};
-use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, outln};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, block_on, outln};
 use oxkeeper_config::{Loaded, Outgoing, ServerConfig};
 use oxkeeper_scripts::migration;
 use serde_json::json;
 
 use super::deployment::{DeploymentArgs, connect_flag};
 use super::findings::Findings;
+use crate::ask::AskArgs;
 use crate::check::keys;
 
 const AFTER_HELP: &str = "\

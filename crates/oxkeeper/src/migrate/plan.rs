@@ -7,11 +7,10 @@ use clap::{ArgMatches, Args, FromArgMatches};
 use oxkeeper_admin::migrate::plan::Plan;
 use oxkeeper_admin::migrate::{readiness, steps};
 use oxkeeper_admin::text::quote;
-use oxkeeper_cli_common::{
-    Activity, AskArgs, Failure, OutputArgs, ServersArgs, block_on, outln, output,
-};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, ServersArgs, block_on, outln, output};
 
 use super::deployment::{DeploymentArgs, connect_flag};
+use crate::ask::AskArgs;
 
 const AFTER_HELP: &str = "\
 Prints a Markdown document and changes nothing. Observers come first and the leader last, so that \

@@ -7,10 +7,11 @@ use std::time::Duration;
 use clap::Args;
 use oxkeeper_admin::migrate::expectation::Expectation;
 use oxkeeper_admin::migrate::verify::{Options, verify};
-use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, block_on};
 use oxkeeper_host::units::parse_timeout;
 
 use super::findings::Findings;
+use crate::ask::AskArgs;
 
 const AFTER_HELP: &str = "\
 Run this before the first step of a migration or an upgrade, and after each step. It waits until \

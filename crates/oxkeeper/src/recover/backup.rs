@@ -9,12 +9,13 @@ use oxkeeper_admin::text::quote;
 use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::manifest::Range;
 use oxkeeper_backup::{Catalog, Manifest, origin};
-use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_cli_common::{Failure, time};
 use oxkeeper_config::{BackupSettings, BackupStoreConfig, ServerConfig};
 use oxkeeper_proto::{Epoch, Zxid};
 use oxkeeper_storage::RealDisk;
 use serde::Serialize;
+
+use crate::backup::store::StoreArgs;
 
 /// The result of the comparison.
 #[derive(Debug, Default, Serialize)]

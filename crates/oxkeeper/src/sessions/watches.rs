@@ -5,11 +5,12 @@ use std::process::ExitCode;
 
 use clap::Args;
 use oxkeeper_admin::sessions::{Clients, Detail, Selection};
-use oxkeeper_cli_common::{AskArgs, Failure, OutputArgs, Table, output};
+use oxkeeper_cli_common::{Failure, OutputArgs, Table, output};
 use oxkeeper_host::units::plain_count;
 use serde::Serialize;
 
 use super::{Filter, NOTHING_KNOWN, collect, print};
+use crate::ask::AskArgs;
 use crate::listing;
 
 const AFTER_HELP: &str = "\

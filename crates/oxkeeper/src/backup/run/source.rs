@@ -20,9 +20,6 @@ use oxkeeper_storage::ReadOnlyDisk;
 
 use super::pairing::Pairing;
 
-/// Log filters and JSON logs depend on this name, so it differs from the module path.
-const LOG_TARGET: &str = "oxkeeper_backup_cli::run::source";
-
 /// The limit for one `srvr`.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// A directory and a server that disagree for this long do not belong together.
@@ -209,10 +206,9 @@ impl Source for LiveServer {
         if problem != self.logged {
             match &problem {
                 Some(problem) => {
-                    tracing::warn!(target: LOG_TARGET, "The backup waits, because {problem}")
+                    tracing::warn!("The backup waits, because {problem}")
                 }
                 None => tracing::info!(
-                    target: LOG_TARGET,
                     "The server at {} serves, and the backup continues",
                     self.address
                 ),

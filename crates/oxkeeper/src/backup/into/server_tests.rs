@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use super::report::Report;
 use super::source::Source;
 use super::{IntoArgs, Restore};
-use crate::backup::{Backup, StoreArgs};
+use crate::backup::store::{Backup, StoreArgs};
 
 /// The digest of `super:test`.
 const SUPER_DIGEST: &str = "super:D/InIHSb7yEEbrWz8b9l71RjZJU=";

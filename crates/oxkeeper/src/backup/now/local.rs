@@ -22,7 +22,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_storage::RealDisk;
 
 use super::{NowArgs, Taken, not_serving, write_failure};
-use crate::common::Timestamp;
+use crate::backup::common::Timestamp;
 
 /// Maximum number of times that the files are read. The member may purge one meanwhile, and a
 /// follower may apply a transaction before its own log has it.

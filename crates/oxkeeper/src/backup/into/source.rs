@@ -22,7 +22,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_state::{NodeId, OwnerKind, Tree};
 
 use super::report::Report;
-use crate::backup::Backup;
+use crate::backup::store::Backup;
 
 /// Maximum number of bytes of long data that each pass keeps in memory.
 pub const MEMORY_BYTES: usize = 8 << 20;

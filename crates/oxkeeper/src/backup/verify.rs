@@ -13,9 +13,9 @@ use oxkeeper_cli_common::{Activity, OutputArgs, Verdict, errln, out, output};
 use oxkeeper_data_files::progress;
 
 use self::report::{ChainResult, Report, Status};
-use crate::backup::{Backup, StoreArgs};
-use crate::common::{Timestamp, no_timeline};
-use crate::{Outcome, timeline};
+use crate::backup::common::{Timestamp, no_timeline};
+use crate::backup::store::{Backup, StoreArgs};
+use crate::backup::{Outcome, timeline};
 
 const AFTER_HELP: &str = "\
 The command restores chains in memory, and compares each tree with the digests and the znode count \

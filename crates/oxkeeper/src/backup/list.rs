@@ -12,9 +12,11 @@ use oxkeeper_files::escape;
 use oxkeeper_host::units::size;
 use serde::Serialize;
 
-use crate::Outcome;
-use crate::backup::StoreArgs;
-use crate::common::{Timestamp, fields, indented, no_timeline, retention_text, table_within};
+use crate::backup::Outcome;
+use crate::backup::common::{
+    Timestamp, fields, indented, no_timeline, retention_text, table_within,
+};
+use crate::backup::store::StoreArgs;
 
 const AFTER_HELP: &str = "\
 For each timeline, the command shows the ranges in which any time or zxid can be restored. Each row \

@@ -6,8 +6,8 @@ use oxkeeper_backup::{Catalog, Manifest, upload};
 use oxkeeper_cli_common::Failure;
 use oxkeeper_storage::RealDisk;
 
-use crate::backup::Backup;
-use crate::common::no_timeline;
+use crate::backup::common::no_timeline;
+use crate::backup::store::Backup;
 
 /// Returns the timeline of `--timeline`, or that of the server of `--config`, or else the one that
 /// was written last. A possible clone of a running ensemble does not count as the last one.

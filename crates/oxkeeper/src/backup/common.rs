@@ -8,7 +8,7 @@ use oxkeeper_cli_common::{Failure, Table, terminal};
 use oxkeeper_host::units::{count, duration, exact_duration};
 use serde::{Serialize, Serializer};
 
-use crate::backup::Backup;
+use crate::backup::store::Backup;
 
 /// A time in ms since 1970, which text and JSON show in RFC 3339.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -17,8 +17,8 @@ use oxkeeper_data_files::progress::{NoProgress, Progress};
 use oxkeeper_host::units::count;
 
 use self::recursive::RecursiveArgs;
-use crate::backup::{Backup, StoreArgs};
-use crate::source::parse_path;
+use crate::backup::source::parse_path;
+use crate::backup::store::{Backup, StoreArgs};
 
 const AFTER_HELP: &str = "\
 Each change is shown with its time, zxid and session, and with the data, ACL and version before \

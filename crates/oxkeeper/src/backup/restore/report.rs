@@ -14,7 +14,7 @@ use oxkeeper_state::State;
 use serde::Serialize;
 
 use super::peers::Living;
-use crate::common::{Timestamp, compared, fields};
+use crate::backup::common::{Timestamp, compared, fields};
 
 /// A finished restore. Znodes are counted as `srvr` counts them.
 #[derive(Debug, Serialize)]

@@ -24,18 +24,17 @@ use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::manifest::{Ensemble, Recorded};
 use oxkeeper_backup::upload::{SingleSnapshot, add_snapshot_to};
 use oxkeeper_cli_common::variables::super_auth;
-use oxkeeper_cli_common::{
-    Activity, AskArgs, Failure, OutputArgs, Verdict, out, outln, output, signals,
-};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Verdict, out, outln, output, signals};
 use oxkeeper_data_files::progress;
 use oxkeeper_data_files::scratch::Scratch;
 use oxkeeper_host::units::{grouped, size};
 use oxkeeper_proto::Zxid;
 use serde::Serialize;
 
-use crate::backup::{Backup, StoreArgs};
-use crate::common::{Timestamp, fields};
-use crate::{Outcome, timeline};
+use crate::ask::AskArgs;
+use crate::backup::common::{Timestamp, fields};
+use crate::backup::store::{Backup, StoreArgs};
+use crate::backup::{Outcome, timeline};
 
 /// How long an upload waits for the continuous backup to reach the snapshot's zxid.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);

@@ -8,9 +8,9 @@ use oxkeeper_cli_common::{OutputArgs, Verdict, out, output};
 use pollster::block_on;
 use serde_json::json;
 
-use crate::backup::StoreArgs;
-use crate::common::{fields, retention_text};
-use crate::{Outcome, timeline};
+use crate::backup::common::{fields, retention_text};
+use crate::backup::store::StoreArgs;
+use crate::backup::{Outcome, timeline};
 
 const AFTER_HELP: &str = "\
 A backup keeps its encryption and its retention until all voting members have weaker settings. Use \

@@ -9,9 +9,9 @@ use oxkeeper_host::units::{count, size};
 use serde_json::json;
 
 use super::PruneArgs;
-use crate::Outcome;
-use crate::backup::Backup;
-use crate::common::{ACTIVE_MS, Timestamp, no_timeline};
+use crate::backup::Outcome;
+use crate::backup::common::{ACTIVE_MS, Timestamp, no_timeline};
+use crate::backup::store::Backup;
 
 /// Deletes the timeline of `--timeline`, after the checks and the confirmation.
 pub fn run(args: &PruneArgs, backup: &Backup) -> Outcome {

@@ -1,4 +1,4 @@
-//! The flags and the runtime of commands that inspect a running ensemble.
+//! The flags of commands that inspect a running ensemble.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use clap::Args;
 use oxkeeper_admin::admin_server::AdminAddress;
 use oxkeeper_admin::ensemble::Inspector;
+use oxkeeper_cli_common::passwords::AdminServers;
+use oxkeeper_cli_common::{Failure, ServersArgs};
+use oxkeeper_client::HostPort;
 use oxkeeper_host::units::parse_timeout;
-use tokio::runtime::{Builder, Runtime};
-
-use crate::{Failure, ServersArgs};
 
 /// The flags that select the servers to inspect, and the timeout of each request.
 #[derive(Args, Clone, Debug)]
@@ -44,29 +44,24 @@ impl AskArgs {
 
     /// Resolves the flags, and reads the files that they name.
     pub fn inspector(&self) -> Result<Arc<Inspector>, Failure> {
+        let variable = std::env::var("OXKEEPER_ADMIN").unwrap_or_default();
+        let in_variable = Vec::from_iter(variable.split(',').flat_map(str::parse));
+        let admins =
+            AdminServers { selected: hosts(&self.admin), in_variable: hosts(&in_variable) };
         Ok(Arc::new(Inspector {
             connect: self.servers.connect()?,
-            access: self.servers.chosen_with(&self.admin)?.1.access()?,
+            access: self.servers.chosen_with(&admins)?.1.access()?,
             admins: self.admin.clone(),
             limit: self.timeout,
         }))
     }
 }
 
-/// Runs `future` on a new runtime. A task that still hangs afterwards does not keep the process
-/// alive.
-pub fn block_on<F: Future>(future: F) -> Result<F::Output, Failure> {
-    let runtime = Runtime::new().map_err(no_runtime)?;
-    let output = runtime.block_on(future);
-    runtime.shutdown_background();
-    Ok(output)
-}
-
-/// Starts a runtime that runs its tasks on the calling thread.
-pub fn single_threaded_runtime() -> Result<Runtime, Failure> {
-    Builder::new_current_thread().enable_all().build().map_err(no_runtime)
-}
-
-fn no_runtime(error: std::io::Error) -> Failure {
-    Failure::new(format!("cannot start the I/O runtime: {error}"))
+/// Returns the addresses of those `admins` that name a host.
+fn hosts(admins: &[AdminAddress]) -> Vec<HostPort> {
+    let address = |admin: &AdminAddress| match admin {
+        AdminAddress::At(admin) => Some(admin.at.clone()),
+        AdminAddress::Port(_) => None,
+    };
+    admins.iter().filter_map(address).collect()
 }

@@ -1,4 +1,4 @@
-//! `backup restore`: writes the data directory of a new ensemble, or hands over to [`crate::into`].
+//! `backup restore`: writes the data directory of a new ensemble, or hands over to [`crate::backup::into`].
 //!
 //! | module | job |
 //! |---|---|
@@ -29,10 +29,10 @@ use oxkeeper_host::units::grouped;
 use oxkeeper_proto::{Epoch, Zxid};
 
 use self::report::{Restored, Skipped};
-use crate::backup::{Backup, PointArgs, StoreArgs};
-use crate::common::{ACTIVE_MS, Timestamp};
-use crate::into::IntoArgs;
-use crate::{Outcome, into};
+use crate::backup::common::{ACTIVE_MS, Timestamp};
+use crate::backup::into::IntoArgs;
+use crate::backup::store::{Backup, PointArgs, StoreArgs};
+use crate::backup::{Outcome, into};
 
 const HEADING: &str = "Restoring to a data directory";
 /// The highest epoch that `--epoch` accepts. It leaves room for elections and for a later restore.

@@ -40,7 +40,7 @@ pub use self::args::IntoArgs;
 use self::dialog::Dialog;
 use self::report::{Report, Status};
 use self::source::Source;
-use crate::backup::Backup;
+use crate::backup::store::Backup;
 
 /// How long a server may take to report its ensemble id.
 const REPORT_LIMIT: Duration = Duration::from_secs(2);

@@ -20,7 +20,7 @@ use oxkeeper_storage::container::{Decompressor, GZIP_MAGIC, SNAPPY_MAGIC};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Taken, not_serving, write_failure};
-use crate::common::Timestamp;
+use crate::backup::common::Timestamp;
 
 /// Maximum number of snapshots that are requested, if they are fuzzy or rate-limited.
 const ATTEMPTS: u32 = 3;

@@ -6,15 +6,16 @@ use oxkeeper_admin::problem::{Kind, Problem};
 use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::policy::{self, Policy};
 use oxkeeper_cli_common::{
-    Activity, AskArgs, Failure, OutputArgs, Verdict, block_on, out, output, terminal,
+    Activity, Failure, OutputArgs, Verdict, block_on, out, output, terminal,
 };
 use oxkeeper_data_files::backups::summary::summarize;
 use oxkeeper_files::escape;
 use serde::Serialize;
 
-use crate::backup::StoreArgs;
-use crate::common::{Timestamp, fields};
-use crate::{Outcome, timeline};
+use crate::ask::AskArgs;
+use crate::backup::common::{Timestamp, fields};
+use crate::backup::store::StoreArgs;
+use crate::backup::{Outcome, timeline};
 
 const AFTER_HELP: &str = "\
 With --store or --config, the command reads the store, which needs no private key and no running \
@@ -138,7 +139,7 @@ fn text(report: &Report) -> String {
             ("Restorable", end.unwrap_or_else(|| "no".to_owned())),
             ("Verified", verified.map_or_else(|| "never".to_owned(), Timestamp::ago)),
         ];
-        lines.extend(crate::policy::lines(policy));
+        lines.extend(crate::backup::policy::lines(policy));
         text += &format!("Timeline {timeline} of {store}\n{}", fields(&lines));
     }
     for problem in &report.problems {

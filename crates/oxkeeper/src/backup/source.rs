@@ -17,7 +17,7 @@ use oxkeeper_data_files::point_in_time::{
 use oxkeeper_data_files::snapshot::{Damage, Input};
 use oxkeeper_host::units::count;
 
-use crate::backup::{StoreArgs, describe, state_at};
+use crate::backup::store::{StoreArgs, describe, state_at};
 
 /// The flags that select the point and the subtree to read.
 #[derive(Args, Clone, Debug)]

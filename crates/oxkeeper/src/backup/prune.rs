@@ -15,9 +15,9 @@ use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Table, Verdict, errln, 
 use oxkeeper_host::units::{count, exact_duration, size};
 use serde::Serialize;
 
-use crate::backup::{Backup, StoreArgs};
-use crate::common::{Timestamp, indented, recorded_retention_ms, table_within};
-use crate::{Outcome, timeline};
+use crate::backup::common::{Timestamp, indented, recorded_retention_ms, table_within};
+use crate::backup::store::{Backup, StoreArgs};
+use crate::backup::{Outcome, timeline};
 
 /// A retention of up to this many ms is waited out if the counted ages do not cover it.
 const MAX_WAIT_MS: u64 = 5_000;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::show::{cause_name, operation_name};
 use super::{HistoryArgs, incomplete, span};
-use crate::backup::Backup;
+use crate::backup::store::Backup;
 
 const HEADING: &str = "Changes of a subtree";
 /// Stands for the ensemble in a printed command, because a backup does not record its address.

@@ -7,7 +7,7 @@ use oxkeeper_files::escape;
 use oxkeeper_host::units::count;
 use serde::Serialize;
 
-use crate::common::compared;
+use crate::backup::common::compared;
 
 /// The whole result.
 #[derive(Debug, Serialize)]
