@@ -37,8 +37,6 @@ mod net;
 mod process;
 mod quorum;
 mod server;
-#[cfg(test)]
-mod tests;
 
 pub use auth::security::SecurityError;
 pub use auth::security::check as check_security;

@@ -9,6 +9,7 @@ mod documents;
 mod events;
 mod export;
 mod http;
+mod layout;
 mod load_queries;
 mod output;
 mod pod;
