@@ -48,7 +48,7 @@ impl Workshop {
     /// The executable that contains a test. It is not optimized, because the build after each
     /// edit takes much longer than the one test.
     pub fn test(&self, test: &Test) -> Built {
-        let package = format!("oxkeeper-{}", test.0);
+        let package = test.package();
         let mut words = vec!["test", "--no-run", "--profile", "dev", "-p", &package];
         if test.is_unit_test() {
             words.push("--lib");

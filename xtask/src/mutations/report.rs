@@ -121,7 +121,7 @@ pub fn list(mutations: &[&Mutation]) {
             println!("    {}", bugs.join(", "));
         }
         let test = &mutation.test;
-        println!("    test: oxkeeper-{} {} {}", test.0, test.1, test.2);
+        println!("    test: {} {} {}", test.package(), test.1, test.2);
         if let Some(expected) = &mutation.expected {
             println!("    expected to notice: {expected}");
         }

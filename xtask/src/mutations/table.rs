@@ -59,6 +59,11 @@ pub struct Edit {
 pub struct Test(pub String, pub String, pub String);
 
 impl Test {
+    /// The name of the crate that has this test.
+    pub fn package(&self) -> String {
+        if self.0 == "oxkeeper" { self.0.clone() } else { format!("oxkeeper-{}", self.0) }
+    }
+
     pub fn is_unit_test(&self) -> bool {
         self.1 == "lib"
     }

@@ -93,7 +93,7 @@ fn test_text(mutation: &Mutation) -> Option<String> {
 }
 
 fn sources(mutation: &Mutation) -> Vec<PathBuf> {
-    let package = root().join("crates").join(format!("oxkeeper-{}", mutation.test.0));
+    let package = root().join("crates").join(mutation.test.package());
     if mutation.test.is_unit_test() {
         return below(package.join("src"));
     }
