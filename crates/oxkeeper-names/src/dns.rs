@@ -3,6 +3,10 @@
 //! Servers are asked one after the other. The first one that answers decides, also when it says
 //! that the name does not exist. The next is asked only after a timeout, a closed port or an error
 //! code. This matters where a company's server is listed first and a public one second.
+//!
+//! `hickory-resolver` 0.26 cannot do this. With servers in a fixed order, it never gets past a first
+//! one that is silent or answers REFUSED. It also waits out a closed port, and an unanswered AAAA
+//! query in each search domain.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};

@@ -105,6 +105,24 @@ async fn the_second_server_is_asked_if_the_first_fails() {
 }
 
 #[tokio::test]
+async fn the_second_server_is_asked_if_the_first_fails_in_one_search_domain() {
+    let dns = Dns::new("", TWO_SERVERS);
+    dns.serve(2, Reply::FailsFor("zk.b.test."));
+    dns.serve(3, Reply::Names(ZK));
+    assert_finds_zk(&dns).await;
+}
+
+#[tokio::test]
+async fn a_name_resolves_in_a_pod_whose_queries_for_ipv6_are_dropped() {
+    let search = "search default.svc.cluster.local svc.cluster.local cluster.local";
+    let dns = Dns::new("", &format!("nameserver 127.0.0.2\n{search}\noptions ndots:5\n"));
+    let server = dns.serve(2, Reply::OnlyIpv4(ZK));
+    let found = dns.resolve("zk.b.test", LIMIT).await.unwrap();
+    assert_eq!(found, [SocketAddr::from(([10, 0, 0, 1], 9))]);
+    assert_eq!(server.asked().len(), 4);
+}
+
+#[tokio::test]
 async fn a_lookup_waits_for_a_silent_server_only_once() {
     let dns = Dns::new("", TWO_SERVERS);
     let first = dns.serve(2, Reply::Silence);

@@ -28,6 +28,10 @@ pub enum Reply {
     OverTcp(Names),
     /// Likewise, after garbage and after NXDOMAIN with a wrong id and with a wrong question.
     AfterStrays(Names),
+    /// Likewise, but not at all to a query for IPv6 addresses.
+    OnlyIpv4(Names),
+    /// With SERVFAIL for this name, and with NXDOMAIN for other names.
+    FailsFor(&'static str),
     /// With a PTR record for `zk.test`.
     Pointer,
     /// With SRV records for `zk.test:2181`, `.:1` and `a.test:2182`.
@@ -133,6 +137,9 @@ async fn serve_udp(socket: UdpSocket, reply: Reply, log: Log) {
             Reply::AfterStrays(names) => {
                 vec![vec![0], changed(0, !query[0]), changed(13, b'x'), answer(query, names)]
             }
+            Reply::OnlyIpv4(names) if question(query).1 => vec![answer(query, names)],
+            Reply::FailsFor(name) if question(query).0 == name => vec![changed(3, 0x80 | SERVFAIL)],
+            Reply::FailsFor(_) => vec![answer(query, &[])],
             Reply::Pointer => {
                 let mut response = changed(3, 0x80);
                 response[7] = 1;
@@ -154,7 +161,7 @@ async fn serve_udp(socket: UdpSocket, reply: Reply, log: Log) {
             }
             Reply::Code(code) => vec![changed(3, 0x80 | code)],
             Reply::Referral => vec![changed(3, 0)],
-            Reply::Silence => vec![],
+            Reply::OnlyIpv4(_) | Reply::Silence => vec![],
         };
         for response in responses {
             socket.send_to(&response, from).await.unwrap();
