@@ -3,7 +3,8 @@
 //! The module `paths` chooses the paths to try, and two libraries validate them. `webpki` goes first
 //! and accepts the usual paths. It implements only the profile of the public web, so AWS-LC decides
 //! about everything else: certificate policies, name constraints, RSASSA-PSS, version 1, and
-//! authorities that act as peers.
+//! authorities that act as peers. AWS-LC cannot decide alone, because it refuses some certificates
+//! that both Java and `webpki` accept. A test below lists them.
 //!
 //! As in Java, a certificate that is itself in the trust store is accepted. If it may not issue
 //! certificates, it vouches only for itself; otherwise trusted clients could impersonate each other.
@@ -249,6 +250,10 @@ impl ExtendedKeyUsageValidator for AnyUsage {
 mod tests {
     use std::collections::HashMap;
 
+    use rcgen::{
+        BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType,
+        GeneralSubtree, IsCa, KeyPair, NameConstraints,
+    };
     use rustls::crypto::aws_lc_rs::default_provider;
     use x509_parser::pem::Pem;
 
@@ -288,6 +293,43 @@ mod tests {
                 assert_eq!(ours.is_ok() != otherwise, java == "yes", "{case}, {usage:?}: {ours:?}");
                 assert!(!otherwise || ours.is_err(), "{case}: never more than Java");
             }
+        }
+    }
+
+    /// Java 25 and `webpki` accept each of these, whereas AWS-LC or `check_policy` refuses it.
+    #[test]
+    fn certificates_that_only_webpki_validates_are_accepted() {
+        let usual = &rcgen::PKCS_ECDSA_P256_SHA256;
+        // The last number of the extension's object id, and its DER.
+        let path_length = Some((19, vec![0x30, 3, 2, 1, 0]));
+        let no_policies = Some((32, vec![0x30, 0]));
+        let policy_twice = Some((32, vec![0x30, 10, 0x30, 3, 6, 1, 42, 0x30, 3, 6, 1, 42]));
+        for (case, algorithm, domain, extension) in [
+            ("a CA with ML-DSA", &rcgen::PKCS_ML_DSA_65, None, None),
+            ("a user's name with a dot, below a CA for one domain", usual, Some("corp.test"), None),
+            ("CA:FALSE with pathlen:0", usual, None, path_length),
+            ("an empty list of policies", usual, None, no_policies),
+            ("the same policy twice", usual, None, policy_twice),
+        ] {
+            let mut ca = CertificateParams::default();
+            ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+            ca.name_constraints = domain.map(|domain| NameConstraints {
+                permitted_subtrees: vec![GeneralSubtree::DnsName(domain.into())],
+                excluded_subtrees: Vec::new(),
+            });
+            let key = KeyPair::generate_for(algorithm).unwrap();
+            let ca = CertifiedIssuer::self_signed(ca, key).unwrap();
+            let mut own = CertificateParams::default();
+            own.distinguished_name.push(DnType::CommonName, "ann.lee");
+            if let Some((id, value)) = extension {
+                let extension = CustomExtension::from_oid_content(&[2, 5, 29, id], value);
+                own.custom_extensions.push(extension);
+            }
+            let own = own.signed_by(&KeyPair::generate().unwrap(), &ca).unwrap();
+            let algorithms = default_provider().signature_verification_algorithms;
+            let trust = Trust::new(vec![ca.der().clone()], algorithms, None);
+            let verdict = trust.check(own.der(), &[], UnixTime::now(), Usage::Client);
+            assert_eq!(verdict, Ok(()), "{case}");
         }
     }
 }
