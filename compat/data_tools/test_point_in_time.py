@@ -205,10 +205,11 @@ def test_import_reads_the_export_of_a_subtree_and_of_the_whole_tree(site, tmp_pa
         target.kill()
 
 
-def resolve(text, zone, directory):
+def resolve(text, zone, directory, **variables):
     """Standard error of a command that is given the time `text` in the time zone `zone`."""
     command = [harness.binary(), "snapshot", "summary", directory, "--until", text]
-    return subprocess.run(command, capture_output=True, text=True, timeout=60, env=os.environ | {"TZ": zone}).stderr
+    environment = os.environ | {"TZ": zone} | variables
+    return subprocess.run(command, capture_output=True, text=True, timeout=60, env=environment).stderr
 
 
 @pytest.mark.parametrize("zone", ["CET-1CEST,M3.5.0,M10.5.0/3", "Europe/Berlin"])
@@ -225,3 +226,13 @@ def test_local_times_follow_tz_and_daylight_saving_time(zone, tmp_path):
     ]:
         assert expected in resolve(text, zone, tmp_path), text
     assert "Mars/Olympus" in resolve("2026-01-15 12:00", "Mars/Olympus", tmp_path)
+
+
+def test_only_utc_and_rules_work_without_their_zone_file(tmp_path):
+    zones = tmp_path / "zones"
+    zones.mkdir()
+    (zones / "Other").write_bytes(b"TZif")  # An empty directory would be passed over.
+    for zone in ["", "UTC", ":UTC", "GMT", "Etc/UTC", "<+00>0"]:
+        assert "is 2026-01-15T12:00:00.000Z" in resolve("2026-01-15 12:00", zone, tmp_path, TZDIR=str(zones)), zone
+    for zone in ["Europe/Berlin", "CET-1CEST", "+01:00"]:
+        assert f'the zone "{zone}"' in resolve("2026-01-15 12:00", zone, tmp_path, TZDIR=str(zones)), zone

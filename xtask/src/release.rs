@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use chrono::{NaiveTime, Utc};
 use clap::Args;
+use jiff::Timestamp;
 
 use crate::tools::{self, Failure, Outcome, VERSION, cargo, command, output, read_text, root};
 
@@ -80,7 +80,8 @@ fn version_edits(new: &str) -> Outcome<Edits> {
     }
     edit("Cargo.toml", &|text| Some(in_manifest(text, new)), "a version")?;
 
-    let day = Utc::now().date_naive().and_time(NaiveTime::MIN).and_utc().timestamp();
+    let now = Timestamp::now().as_second();
+    let day = now - now % (24 * 3600);
     let release = |text: &str| {
         let line = text.lines().find(|line| line.starts_with("const RELEASE:"))?;
         let (billions, millions) = (day / 1_000_000_000, day / 1_000_000 % 1000);

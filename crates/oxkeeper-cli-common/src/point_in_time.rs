@@ -3,12 +3,12 @@
 //! A restore to the wrong hour is worse than an error, so text with two readings is refused, and
 //! the message lists the readings in a form that is accepted.
 
-mod calendar;
+mod forms;
 #[cfg(test)]
 mod tests;
-mod zone;
 
-use chrono::{DateTime, Local, SecondsFormat, TimeZone, Utc};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
 use oxkeeper_backup::Until;
 use oxkeeper_host::units::{self, NotADuration};
 use oxkeeper_proto::Zxid;
@@ -16,8 +16,9 @@ use oxkeeper_proto::Zxid;
 use crate::errln;
 use crate::time::iso;
 
-/// The last accepted time, in ms since 1970: the end of the year 9999.
-const MAX_MS: i64 = 253_402_300_799_999;
+/// The last accepted time, in ms since 1970: the end of the year 9998.
+const MAX_MS: i64 = 253_370_764_799_999;
+const OUT_OF_RANGE: &str = "the time must be between the years 1970 and 9998";
 
 const EXPECTED: &str = "expected a time such as 2026-11-23T16:37:05Z, \"2026-11-23 17:37\" (local \
                         time), \"yesterday 14:30\" or \"1 hour ago\"";
@@ -34,11 +35,7 @@ pub struct Time {
 impl Time {
     /// Parses a time. Local times are in the zone of `TZ`, or else in that of the system.
     pub fn parse(text: &str) -> Result<Time, String> {
-        let ms = match zone::configured() {
-            zone::Configured::Local => parse_at(text, &Local::now(), None),
-            zone::Configured::Utc => parse_at(text, &Utc::now(), None),
-            zone::Configured::Unknown(name) => parse_at(text, &Utc::now(), Some(&name)),
-        }?;
+        let ms = parse_at(text, &ZonedDateTime::now(), unknown_zone().as_deref())?;
         Ok(Time { text: text.trim().to_owned(), ms })
     }
 
@@ -108,37 +105,40 @@ pub fn parse_zxid(text: &str) -> Result<Zxid, String> {
 
 /// Formats a time in UTC, followed by the local time if that differs.
 pub fn with_local_time(ms: i64) -> String {
-    let is_known = zone::configured() == zone::Configured::Local;
-    match Local.timestamp_millis_opt(ms).single() {
-        Some(local) if is_known && local.offset().local_minus_utc() != 0 => {
-            format!("{} ({} local time)", iso(ms), local.format("%F %T %:z"))
+    match Timestamp::from_millisecond(ms).map(|time| time.to_zoned_datetime(TimeZone::system())) {
+        Ok(local) if !local.offset().is_zero() => {
+            format!("{} ({} local time)", iso(ms), local.strftime("%F %T %:z"))
         }
         _ => iso(ms),
     }
 }
 
+/// Returns the value of `TZ` if that zone cannot be loaded. jiff takes such a zone for UTC, which
+/// is right only for the names of UTC. Those also work in an image without zone files.
+fn unknown_zone() -> Option<String> {
+    let name = std::env::var_os("TZ")?.to_string_lossy().into_owned();
+    let is_utc = ["", "GMT", "Etc/UTC", "Etc/GMT"].contains(&name.trim_start_matches(':'));
+    (!is_utc && TimeZone::try_system().is_err()).then_some(name)
+}
+
 /// Parses `text` as seen from `now`, whose zone is the local one. `unknown_zone` is the value of
 /// `TZ` if that zone cannot be loaded; local times are refused then.
-fn parse_at<Z: TimeZone>(
-    text: &str,
-    now: &DateTime<Z>,
-    unknown_zone: Option<&str>,
-) -> Result<i64, String> {
+fn parse_at(text: &str, now: &ZonedDateTime, unknown_zone: Option<&str>) -> Result<i64, String> {
     let text = text.trim().to_lowercase();
     let ms = if text == "now" {
-        now.timestamp_millis()
+        now.timestamp().as_millisecond()
     } else if let Some(seconds) = text.strip_prefix('@') {
         unix_time(seconds)?
     } else if scaled(&text, 1).is_some() {
         return Err(bare_number(&text));
     } else if let Some(ago_ms) = relative(&text) {
-        now.timestamp_millis().saturating_sub_unsigned(ago_ms?)
+        now.timestamp().as_millisecond().saturating_sub_unsigned(ago_ms?)
     } else {
-        calendar::parse(&text, now, unknown_zone)?
+        forms::parse(&text, now, unknown_zone)?
     };
     match (0..=MAX_MS).contains(&ms) {
         true => Ok(ms),
-        false => Err("the time must be between the years 1970 and 9999".to_owned()),
+        false => Err(OUT_OF_RANGE.to_owned()),
     }
 }
 
@@ -157,7 +157,7 @@ fn relative(text: &str) -> Option<Result<u64, String>> {
     }))
 }
 
-/// Like [`units::scaled`], but a point needs digits on both sides, because `14:30:.5` is a mistake.
+/// Like [`units::scaled`], but a point needs digits on both sides.
 fn scaled(number: &str, factor: u64) -> Option<i64> {
     let value = units::scaled(number, factor).filter(|_| number.trim_matches('.') == number)?;
     Some(value.try_into().unwrap_or(i64::MAX))
@@ -187,9 +187,4 @@ fn bare_number(text: &str) -> String {
         "a number alone is ambiguous. Write {as_time} since 1970, \"{text} minutes ago\" for a \
          relative time, or a zxid with the prefix 0x"
     )
-}
-
-/// Formats one reading of an ambiguous time, with its offset from UTC.
-fn candidate<Z: TimeZone>(time: &DateTime<Z>) -> String {
-    time.to_rfc3339_opts(SecondsFormat::AutoSi, true)
 }

@@ -8,16 +8,14 @@ mod version_line;
 
 use super::LoadError;
 use super::settings::{Setting, Settings};
-use version_line::VersionLine;
 
 /// The behaviour in which one release of Apache ZooKeeper differs from the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compat {
     /// Value of `oxkeeper.compat`.
     pub name: &'static str,
-    /// The version that the server reports. It begins with this release, because tools compare that
-    /// part, and continues with Oxkeeper's version.
-    pub version: &'static str,
+    /// The number of the release, with which [`Compat::version`] begins.
+    release: &'static str,
     /// `znode.container.maxNeverUsedIntervalMs` if it is not set (ZOOKEEPER-4915).
     pub never_used_ms: i64,
     /// A version that would become -1, which stands for "any", becomes 0 (ZOOKEEPER-4743).
@@ -38,11 +36,7 @@ macro_rules! table {
         /// All releases that `oxkeeper.compat` can name, oldest first.
         pub const RELEASES: &[Compat] = &[$(Compat {
             name: $name,
-            version: {
-                const NUMBER: &str = concat!($release, "-oxkeeper-", env!("CARGO_PKG_VERSION"));
-                const LINE: &VersionLine = &VersionLine::new(NUMBER, version_line::BUILD_TIME_S);
-                LINE.as_str()
-            },
+            release: $release,
             never_used_ms: $never_used,
             versions_skip_any: $skip,
             fips_mode: $mode,
@@ -65,6 +59,12 @@ table! {
 impl Compat {
     /// The release that applies if `oxkeeper.compat` is not set.
     pub const DEFAULT: &'static Compat = &RELEASES[1];
+
+    /// Returns the version that the server reports. It begins with this release, because tools
+    /// compare that part, and continues with Oxkeeper's version.
+    pub fn version(&self) -> String {
+        version_line::format(self.release, version_line::BUILD_TIME)
+    }
 }
 
 /// Sets `fips-mode=false` if the chosen release has that default and the user has set nothing. It

@@ -97,9 +97,6 @@ pub use surprises::encoding_warning;
 pub use units::{parse_duration, parse_size};
 pub use whitelist::Whitelist;
 
-/// The version that the server reports unless `oxkeeper.compat` names another release.
-pub const VERSION: &str = Compat::DEFAULT.version;
-
 /// The beginning of every zoo.cfg that is generated for a pod of a StatefulSet. A member with such
 /// a file and no data asks the other pods before it helps to found an ensemble.
 pub const POD_CONFIG_HEADER: &str = "# Generated at each start";

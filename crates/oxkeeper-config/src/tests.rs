@@ -117,7 +117,7 @@ fn what_differs_between_releases_follows_the_one_that_is_named() {
         ("3.10", "3.10.0-", 300_000),
     ] {
         let config = like(name);
-        assert!(config.compat.version.starts_with(version));
+        assert!(config.compat.version().starts_with(version));
         assert_eq!(config.rules.container_never_used_ms, never_used_ms, "{name}");
     }
     let set = "oxkeeper.compat=3.10\nznode.container.maxNeverUsedIntervalMs=7\n";

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use chrono::DateTime;
+use jiff::Timestamp;
 use oxkeeper_proto::{Acl, Zxid};
 use serde::Serializer;
 
@@ -45,7 +45,7 @@ pub fn shell_word(path: &Path) -> String {
 
 /// Formats `ms` since 1970 as `2026-11-23T16:37:05.250Z`. A time out of range is shown as 1970.
 pub fn iso_time(ms: i64) -> String {
-    DateTime::from_timestamp_millis(ms).unwrap_or_default().format("%FT%T%.3fZ").to_string()
+    format!("{:.3}", Timestamp::from_millisecond(ms).unwrap_or_default())
 }
 
 /// Encodes `data` as base64, for JSON.

@@ -1,6 +1,6 @@
 //! The state that all controllers share, and the publishing of events.
 
-use chrono::{SecondsFormat, Utc};
+use jiff::Timestamp;
 use kube::Client;
 pub use kube::runtime::events::EventType;
 use oxkeeper_operator_core::model::Seconds;
@@ -38,14 +38,14 @@ impl Context {
             EventType::Normal => tracing::info!(reason, "{line}"),
             EventType::Warning => tracing::warn!(reason, "{line}"),
         }
-        let now = Utc::now();
+        let now = Timestamp::now();
         let prefix = name[..name.floor_char_boundary(200)].trim_end_matches(['-', '.']);
         let event = json!({
             "apiVersion": "events.k8s.io/v1",
             "kind": "Event",
             // `kubectl get events` sorts by name.
-            "metadata": {"name": format!("{prefix}.{:x}", now.timestamp_micros())},
-            "eventTime": now.to_rfc3339_opts(SecondsFormat::Micros, true),
+            "metadata": {"name": format!("{prefix}.{:x}", now.as_microsecond())},
+            "eventTime": format!("{now:.6}"),
             "type": if severity == EventType::Normal { "Normal" } else { "Warning" },
             "action": reason,
             "reason": reason,
@@ -68,5 +68,5 @@ impl Context {
 
 /// Returns the time of the wall clock.
 pub fn now() -> Seconds {
-    Utc::now().timestamp()
+    Timestamp::now().as_second()
 }

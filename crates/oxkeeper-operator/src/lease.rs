@@ -10,7 +10,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use chrono::{SecondsFormat, Utc};
+use jiff::Timestamp;
 use oxkeeper_cli_common::Failure;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -100,7 +100,7 @@ impl<'a> Lease<'a> {
         if *spec != self.spec {
             (self.spec, self.changed) = (spec.clone(), Instant::now());
         }
-        let now = Utc::now().to_rfc3339_opts(SecondsFormat::Micros, true);
+        let now = format!("{:.6}", Timestamp::now());
         let holder = text(&self.spec["holderIdentity"]);
         if holder != self.context.identity {
             if !holder.is_empty() && self.changed.elapsed() < DURATION {

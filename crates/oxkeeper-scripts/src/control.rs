@@ -205,7 +205,7 @@ fn exec(server: std::io::Result<Command>) -> ExitCode {
 }
 
 fn version() -> String {
-    let version = oxkeeper_config::VERSION.replace(", built on", "");
+    let version = oxkeeper_config::Compat::DEFAULT.version().replace(", built on", "");
     format!("Apache ZooKeeper, version {version}")
 }
 

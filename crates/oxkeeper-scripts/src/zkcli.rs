@@ -191,7 +191,7 @@ fn prepare(words: Vec<String>) -> Result<(Settings, Vec<String>), ExitCode> {
 /// The reply to `version`: as the server's `srvr`, a compatible version first, for scripts that compare
 /// it, then ours.
 fn version_line() -> String {
-    format!("ZooKeeper CLI version: {}", oxkeeper_config::VERSION)
+    format!("ZooKeeper CLI version: {}", oxkeeper_config::Compat::DEFAULT.version())
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub use monitor::http::HttpError;
 pub use monitor::metrics;
 pub use net::listen::{BindError, Purpose};
 pub use oxkeeper_config as config;
-pub use oxkeeper_config::{LogFormat, VERSION, catalog, properties};
+pub use oxkeeper_config::{LogFormat, catalog, properties};
 pub use oxkeeper_host::{control_group, port_owner, termination};
 pub use process::{Sidecar, main};
 pub use quorum::election_links::ElectionError;

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use chrono::DateTime;
+use jiff::Timestamp;
 use oxkeeper_client::{Acl, EventKind, Stat, State};
 pub use oxkeeper_live_tree::acl::{
     entry_text as acl_entry, letters, parse_entry as parse_acl_entry,
@@ -13,7 +13,7 @@ use crate::fail::{Done, Fail};
 
 /// A date as `Mon Nov 23 16:37:05 UTC 2026`, always in UTC. `ms` counts from 1970.
 pub fn date(ms: i64) -> String {
-    DateTime::from_timestamp_millis(ms).unwrap_or_default().format("%a %b %d %T UTC %Y").to_string()
+    Timestamp::from_millisecond(ms).unwrap_or_default().strftime("%a %b %d %T UTC %Y").to_string()
 }
 
 /// The stat block of `docs/spec/operations.md` 5.3.

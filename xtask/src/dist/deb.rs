@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use chrono::DateTime;
 use flate2::Compression;
+use jiff::Timestamp;
 
 use super::layout::{DOCUMENTS, Layout};
 use super::payload::Payload;
@@ -45,8 +45,8 @@ fn installed_files(payload: &Payload, maintainer: &str) -> Outcome<Tree> {
     ] {
         tree.add_file(path, template(source, &[])?)?;
     }
-    let date = i64::try_from(payload.time).ok().and_then(|time| DateTime::from_timestamp(time, 0));
-    let date = date.ok_or("SOURCE_DATE_EPOCH is out of range")?.format("%a, %d %b %Y %T +0000");
+    let date = i64::try_from(payload.time).ok().and_then(|time| Timestamp::from_second(time).ok());
+    let date = date.ok_or("SOURCE_DATE_EPOCH is out of range")?.strftime("%a, %d %b %Y %T +0000");
     let values = [("MAINTAINER", maintainer), ("DATE", &date.to_string())];
     let changelog = template("debian/changelog", &values)?;
     let changelog = tools::gzip(changelog.as_bytes(), Compression::best())?;

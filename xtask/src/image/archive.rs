@@ -1,7 +1,7 @@
 //! An image as one file that `docker load`, `podman load` and `ctr images import` read: a docker archive that is an
 //! OCI image layout as well, as Docker itself has written since version 25.
 
-use chrono::{DateTime, SecondsFormat};
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::contents::Contents;
@@ -162,9 +162,9 @@ fn labels(name: &str, version: &str, revision: Option<&str>) -> Value {
 
 /// Seconds of 1970 as RFC 3339.
 fn date(time: u64) -> Outcome<String> {
-    let time = i64::try_from(time).ok().and_then(|time| DateTime::from_timestamp(time, 0));
+    let time = i64::try_from(time).ok().and_then(|time| Timestamp::from_second(time).ok());
     let time = time.ok_or("the time of the image is beyond all calendars")?;
-    Ok(time.to_rfc3339_opts(SecondsFormat::Secs, true))
+    Ok(time.to_string())
 }
 
 #[cfg(test)]

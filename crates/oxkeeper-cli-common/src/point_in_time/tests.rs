@@ -1,17 +1,15 @@
 //! Tests of the parser of times. `compat/data_tools` tests real time zones through `TZ`.
 
-use chrono::FixedOffset;
-
-use super::zone::{Configured, classify};
 use super::*;
 
-/// Parses `text` on Monday, 23 November 2026, at 17:37:05.250 in a zone one hour east of UTC.
+/// Parses `text` on Monday, 23 November 2026, at 17:37:05.250 in Central Europe.
 fn parse(text: &str) -> Result<String, String> {
     parse_at(text, &now(), None).map(iso)
 }
 
-fn now() -> DateTime<FixedOffset> {
-    DateTime::parse_from_rfc3339("2026-11-23T17:37:05.250+01:00").unwrap()
+fn now() -> ZonedDateTime {
+    let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+    "2026-11-23T17:37:05.250+01:00".parse::<Timestamp>().unwrap().to_zoned_datetime(zone)
 }
 
 #[test]
@@ -27,17 +25,17 @@ fn absolute_times_are_accepted_in_the_usual_forms() {
         "2026-11-23 14:30",
         "2026-11-23T14:30:00",
         "2026-11-23 14:30:00,000",
-        "2026/11/23 14:30",
-        "23.11.2026 14:30",
+        "23/11/2026 14:30",
+        "11/23/2026 2:30 pm",
         "14:30",
         "2:30pm",
         "13:30 UTC",
-        "Today at 14:30",
+        "Today 14:30",
+        "today 2:30pm",
+        "today 1:30 PM UTC",
         "Mon Nov 23 13:30:00 UTC 2026",
         "Mon Nov 23 15:30:00 GMT+02:00 2026",
-        "Mon, 23 Nov 2026 13:30:00 GMT",
-        "2026-11-23 14:30:00 +0100 CET",
-        "11/23/26, 1:30:00\u{202f}PM UTC",
+        "Mon Nov 23 01:30:00 PM UTC 2026",
         "@1795440600",
     ] {
         assert_eq!(parse(text).as_deref(), Ok("2026-11-23T13:30:00.000Z"), "{text}");
@@ -60,7 +58,10 @@ fn relative_times_and_fractions_are_exact() {
         ("12:05 am", "2026-11-22T23:05:00.000Z"),
         ("2026-11-23 14:30:07,123", "2026-11-23T13:30:07.123Z"),
         ("2026-11-23T13:30:07.9999Z", "2026-11-23T13:30:07.999Z"),
-        ("2016-12-31T23:59:60Z", "2016-12-31T23:59:59.999Z"),
+        ("2016-12-31T23:59:60Z", "2016-12-31T23:59:59.000Z"),
+        ("yesterday 2pm", "2026-11-22T13:00:00.000Z"),
+        ("today 00:30 +09:00", "2026-11-23T15:30:00.000Z"),
+        ("03/03/2026 10:00", "2026-03-03T09:00:00.000Z"),
         ("@1795440600.25", "2026-11-23T13:30:00.250Z"),
     ] {
         assert_eq!(parse(text).as_deref(), Ok(expected), "{text}");
@@ -71,11 +72,13 @@ fn relative_times_and_fractions_are_exact() {
 #[test]
 fn ambiguous_times_are_refused_with_candidates_that_are_accepted() {
     for (text, candidates) in [
-        ("03/04/2026 10:00", &["2026-03-04T10:00:00+01:00", "2026-04-03T10:00:00+01:00"][..]),
+        ("03/04/2026 10:00", &["2026-03-04T10:00:00+01:00", "2026-04-03T10:00:00+02:00"][..]),
         ("03/04/2026", &["2026-03-04 00:00", "2026-04-03 23:59:59.999"]),
         ("2026-11-23", &["2026-11-23 00:00", "2026-11-23 23:59:59.999"]),
         ("yesterday", &["2026-11-22 00:00"]),
         ("Mon Nov 23 14:30:00 CST 2026", &["2026-11-23T14:30:00+01:00"]),
+        ("2026-10-25 02:30", &["2026-10-25T02:30:00+02:00", "2026-10-25T02:30:00+01:00"]),
+        ("2026-03-29 02:00", &["2026-03-29T01:00:00+01:00", "2026-03-29T03:00:00+02:00"]),
         ("23:50", &["2026-11-22T23:50:00+01:00"]),
         ("1795440600", &["@1795440600"]),
         ("1795440600250", &["@1795440600.250"]),
@@ -115,10 +118,15 @@ fn nonsense_and_huge_numbers_are_refused() {
         "10:00 +99:00",
         "10:00 UTC CET",
         "Nov 23 10:00",
+        "26-11-23 10:00",
+        "9999-12-31 23:59",
+        "10:00 GMT+2",
+        "10:00 Europe/Berlin",
     ];
     for text in with_huge.iter().chain(&others) {
         assert!(parse(&text.replace('#', &huge)).is_err(), "{text}");
     }
+    assert_eq!(parse("03/04/26 10:00").unwrap_err(), OUT_OF_RANGE);
 }
 
 #[test]
@@ -126,13 +134,26 @@ fn local_times_need_a_known_zone() {
     let parse = |text| parse_at(text, &now(), Some("Mars/Olympus"));
     assert!(parse("14:30").unwrap_err().contains("Mars/Olympus"));
     assert!(parse("2026-11-23 14:30 UTC").is_ok() && parse("1 hour ago").is_ok());
-    for rule in ["JST-9", "<+0330>-3:30", "CET-1CEST,M3.5.0,M10.5.0/3"] {
-        assert_eq!(classify(rule), Configured::Local, "{rule}");
+}
+
+#[test]
+fn every_form_of_a_time_is_read_back_and_no_prefix_panics() {
+    // A prime step visits all months, weekdays and hours, and both offsets of the zone.
+    for second in (86_400..4_000_000_000_i64).step_by(39_916_801) {
+        let time = Timestamp::from_second(second).unwrap();
+        let local = time.to_zoned_datetime(now().time_zone().clone());
+        for text in [
+            time.strftime("%a %b %d %T UTC %Y"),
+            time.strftime("%F %-I:%M:%S%P UTC"),
+            local.strftime("%FT%T%.3f%:z"),
+            local.strftime("%F %T,%3f %z"),
+            local.strftime("%a %b %e %T GMT%:z %Y"),
+        ] {
+            let text = text.to_string();
+            assert_eq!(parse(&text), Ok(iso(second * 1000)), "{text}");
+            let _ = parse(&text[..second as usize % text.len()]);
+        }
     }
-    for name in ["Mars/Olympus", "CET-1CEST", "+01:00"] {
-        assert_eq!(classify(name), Configured::Unknown(name.to_owned()));
-    }
-    assert_eq!(classify(":UTC"), Configured::Utc);
 }
 
 #[test]

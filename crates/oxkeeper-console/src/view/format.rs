@@ -1,26 +1,27 @@
 //! Formats times, rates and sentences. Times are in the console's time zone, as in a server's log.
 
-use chrono::{DateTime, Local};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
 pub use oxkeeper_common::{now_ms, quote};
 pub use oxkeeper_host::units::{count, duration, grouped, size};
 
-fn local(ms: i64) -> DateTime<Local> {
-    DateTime::from_timestamp_millis(ms).unwrap_or_default().into()
+fn local(ms: i64) -> ZonedDateTime {
+    Timestamp::from_millisecond(ms).unwrap_or_default().to_zoned_datetime(TimeZone::system())
 }
 
 /// `16:37:05`
 pub fn clock(ms: i64) -> String {
-    local(ms).format("%T").to_string()
+    local(ms).strftime("%T").to_string()
 }
 
 /// `2026-11-23 16:37:05`
 pub fn date_time(ms: i64) -> String {
-    local(ms).format("%F %T").to_string()
+    local(ms).strftime("%F %T").to_string()
 }
 
 /// The time of day, with the date unless that is today.
 pub fn time(ms: i64) -> String {
-    if local(ms).date_naive() == Local::now().date_naive() { clock(ms) } else { date_time(ms) }
+    if local(ms).date() == ZonedDateTime::now().date() { clock(ms) } else { date_time(ms) }
 }
 
 /// `12m ago`
@@ -30,7 +31,7 @@ pub fn ago(ms: i64) -> String {
 
 /// The name of the time zone: `UTC` or `UTC+02:00`.
 pub fn zone() -> String {
-    Local::now().format("UTC%:z").to_string().replace("+00:00", "")
+    ZonedDateTime::now().strftime("UTC%:z").to_string().replace("+00:00", "")
 }
 
 /// A rate or another measured number, with a decimal only if it is small.

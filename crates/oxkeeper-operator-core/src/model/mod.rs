@@ -225,6 +225,5 @@ impl Check {
 
 /// Formats a time as Kubernetes does, such as `2026-03-01T09:30:00Z`.
 pub fn timestamp(time: Seconds) -> String {
-    let time = chrono::DateTime::from_timestamp(time, 0).unwrap_or_default();
-    time.to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
+    jiff::Timestamp::from_second(time).unwrap_or_default().to_string()
 }

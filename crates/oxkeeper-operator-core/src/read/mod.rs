@@ -127,7 +127,7 @@ fn created(object: &Value) -> Seconds {
 }
 
 fn time(value: &Value) -> Option<Seconds> {
-    Some(chrono::DateTime::parse_from_rfc3339(text(value)).ok()?.timestamp())
+    Some(text(value).parse::<jiff::Timestamp>().ok()?.as_second())
 }
 
 /// Returns the bytes that a claim or a claim template requests.

@@ -82,7 +82,7 @@ fn check_budgets(found: &Installation, wanted: &[Value]) -> Result<()> {
 /// operators that both write the pod template would restart members at the same time.
 async fn wait_for_owner_to_stop(objects: &Objects, set: &Value) -> Result<()> {
     let Some(owner) = items(&set["metadata"]["ownerReferences"]).first() else { return Ok(()) };
-    let now = chrono::Utc::now().timestamp();
+    let now = crate::context::now();
     let is_held = set["spec"]["updateStrategy"]["type"] == "OnDelete";
     match text(&set["metadata"]["annotations"][HELD_SINCE]).parse::<Seconds>() {
         Ok(since) if is_held && since <= now - QUIET_TIME => return Ok(()),

@@ -1,14 +1,33 @@
 //! Formats a line of the log or of the audit log, in Apache ZooKeeper's pattern or as JSON.
 
-use chrono::{Local, SecondsFormat};
+use std::fmt::Display;
+use std::sync::LazyLock;
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use oxkeeper_files::escape;
 use serde_json::{Map, Value};
 use tracing::Level;
 
 use super::logging::as_in_3_4;
 
-/// ISO 8601 as Java's loggers write it.
-pub(crate) const DATE: &str = "%Y-%m-%d %H:%M:%S,%3f";
+/// The local time zone. It is read once, because jiff would look for a missing `/etc/localtime`
+/// again for each line.
+static ZONE: LazyLock<TimeZone> = LazyLock::new(TimeZone::system);
+
+/// Returns the local time in ISO 8601, as Java's loggers write it.
+pub(crate) fn local_time() -> impl Display {
+    ZONE.to_datetime(Timestamp::now()).strftime("%F %T,%3f")
+}
+
+/// Returns the local time in RFC 3339, with `Z` for UTC.
+fn time_with_offset() -> String {
+    let now = Timestamp::now();
+    match ZONE.to_offset(now) {
+        offset if offset.is_zero() => format!("{now:.3}"),
+        offset => format!("{:.3}", now.display_with_offset(offset)),
+    }
+}
 
 /// The origin of a line that the current thread writes now.
 pub(crate) struct Source<'a> {
@@ -30,7 +49,7 @@ impl Source<'_> {
     pub(crate) fn pattern(&self, message: &str) -> String {
         format!(
             "{} [myid:{}] - {:<5} [{}:{}@{}] - {}",
-            Local::now().format(DATE),
+            local_time(),
             self.my_id(),
             level_name(self.level),
             std::thread::current().name().unwrap_or("thread"),
@@ -44,7 +63,7 @@ impl Source<'_> {
     pub(crate) fn json(&self, message: &str, fields: Map<String, Value>) -> String {
         let mut line = Map::new();
         let mut put = |name: &str, value: Value| line.insert(name.to_owned(), value);
-        put("time", Local::now().to_rfc3339_opts(SecondsFormat::Millis, true).into());
+        put("time", time_with_offset().into());
         put("level", level_name(self.level).into());
         put("myid", self.my_id().into());
         put("thread", std::thread::current().name().unwrap_or("thread").into());

@@ -617,7 +617,7 @@ impl ServerView for View<'_> {
         let connections = self.port.len();
         let state = shared.state.read();
         Summary {
-            version: self.inspector.config().compat.version,
+            version: self.inspector.config().compat.version(),
             latency_min_ms: if min == u64::MAX { 0 } else { min },
             latency_avg_ms: if answered == 0 { 0.0 } else { sum as f64 / answered as f64 },
             latency_max_ms: load(&stats.latency_max_ms),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use chrono::{DateTime, SecondsFormat, Utc};
+use jiff::Timestamp;
 use oxkeeper_client::{Error, ErrorCode, Event, EventKind, Stat, State};
 use oxkeeper_live_tree::bulk::known;
 use serde_json::{Value, json};
@@ -128,7 +128,7 @@ struct Change<'a> {
 
 impl Change<'_> {
     fn show(&self, run: &Run<'_>) -> Done {
-        let now: DateTime<Utc> = Utc::now();
+        let now = Timestamp::now();
         let [before, after] =
             [&self.before, &self.after].map(|data| data.as_ref().map(|data| &data.preview));
         let values = match (before, after) {
@@ -138,9 +138,9 @@ impl Change<'_> {
             (None, None) => String::new(),
         };
         let (verb, path) = (self.verb, self.path);
-        let text = format!("{} {} {path}{values}", now.format("%H:%M:%S%.3f"), verb_text(verb));
+        let text = format!("{} {} {path}{values}", now.strftime("%T%.3f"), verb_text(verb));
         let mut value = json!({
-            "time": now.to_rfc3339_opts(SecondsFormat::Millis, true), "event": verb, "path": path,
+            "time": format!("{now:.3}"), "event": verb, "path": path,
             "before": before, "after": after,
             "zxid": (self.zxid >= 0).then(|| format!("{:#x}", self.zxid)),
         });

@@ -40,7 +40,7 @@ pub fn failure(failure: &Failure, cause: Option<&Fail>) -> Value {
 /// Describes a watch event with the same keys as the command `watch`, but without data.
 pub fn event(kind: EventKind, path: &str, zxid: i64) -> Value {
     json!({
-        "time": iso(chrono::Utc::now().timestamp_millis()), "event": format::verb(kind),
+        "time": iso(oxkeeper_common::now_ms()), "event": format::verb(kind),
         "path": path, "zxid": (zxid >= 0).then(|| hex(zxid)),
     })
 }

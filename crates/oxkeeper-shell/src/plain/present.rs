@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use chrono::Utc;
+use jiff::Timestamp;
 use nu_ansi_term::Color;
 use oxkeeper_cli_common::{Activity, Table, errln, terminal};
 use oxkeeper_client::{Event, Stat, State};
@@ -295,7 +295,8 @@ impl Presenter for Plain {
                         // Servers before 3.9 send no zxid, and no server does for a missed event.
                         let zxid = if *zxid < 0 { String::new() } else { format!(" ({zxid:#x})") };
                         let verb = format::verb_text(format::verb(*kind));
-                        format!("{} {verb} {}{zxid}", Utc::now().format("%T"), escape::field(path))
+                        let now = Timestamp::now().strftime("%T");
+                        format!("{now} {verb} {}{zxid}", escape::field(path))
                     }
                 };
                 if !self.aside(&text) {

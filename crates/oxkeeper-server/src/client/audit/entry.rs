@@ -11,7 +11,7 @@ use oxkeeper_state::prepare::audit_records;
 use serde_json::Map;
 use tracing::Level;
 
-use crate::base::log_line::{DATE, Source, level_name};
+use crate::base::log_line::{Source, level_name, local_time};
 use crate::config::LogFormat;
 
 /// How the lines of one server are written.
@@ -111,7 +111,7 @@ impl Entry {
     pub(super) fn file_line(&self, style: Style) -> String {
         match style.format {
             LogFormat::Pattern => {
-                let (now, level) = (chrono::Local::now().format(DATE), level_name(self.level()));
+                let (now, level) = (local_time(), level_name(self.level()));
                 format!("{now} {level} o.a.z.a.Slf4jAuditLogger: {}\n", self.text())
             }
             LogFormat::Json => self.log_line(style),

@@ -227,8 +227,8 @@ fn sets<T>(out: &mut String, what: &str, buckets: &[Bucket<T>], entry: impl Fn(&
 
 /// A time as Java prints dates: `Mon Nov 23 16:48:08 UTC 2026`.
 pub(super) fn date(ms: i64) -> String {
-    let moment = chrono::DateTime::from_timestamp_millis(ms).unwrap_or_default();
-    moment.format("%a %b %d %T UTC %Y").to_string()
+    let moment = jiff::Timestamp::from_millisecond(ms).unwrap_or_default();
+    moment.strftime("%a %b %d %T UTC %Y").to_string()
 }
 
 pub(super) fn watch_summary(summary: &WatchSummary) -> String {

@@ -56,7 +56,7 @@ impl ServerView for Sample {
 
     fn summary(&self) -> Summary {
         Summary {
-            version: crate::config::VERSION,
+            version: crate::config::Compat::DEFAULT.version(),
             latency_min_ms: 0,
             latency_avg_ms: 3.5,
             latency_max_ms: 12,

@@ -148,7 +148,7 @@ impl Mode {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Summary {
     /// The version that the server reports.
-    pub version: &'static str,
+    pub version: String,
     /// Smallest latency since the last reset, in ms; 0 before the first request.
     pub latency_min_ms: u64,
     /// Mean latency in ms.
@@ -323,7 +323,7 @@ impl Environment {
             false => ("os.memory.free", "os.memory.max", "os.memory.total"),
         };
         Environment(vec![
-            ("zookeeper.version", compat.version.to_owned()),
+            ("zookeeper.version", compat.version()),
             ("host.name", text(system.nodename())),
             ("java.version", none()),
             ("java.vendor", none()),

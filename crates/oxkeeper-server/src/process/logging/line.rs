@@ -135,7 +135,6 @@ mod tests {
     use std::io;
     use std::sync::{Arc, Mutex};
 
-    use chrono::DateTime;
     use oxkeeper_files::escape;
     use tracing_subscriber::fmt::MakeWriter;
     use tracing_subscriber::layer::SubscriberExt;
@@ -179,7 +178,7 @@ mod tests {
         });
         // 2026-11-28 21:50:00,123 [myid:] - INFO  [..:client@123] - hello world zxid=7
         let (time, rest) = text.split_at(23);
-        assert!(chrono::NaiveDateTime::parse_from_str(time, "%Y-%m-%d %H:%M:%S,%3f").is_ok());
+        assert!(jiff::civil::DateTime::strptime("%Y-%m-%d %H:%M:%S,%3f", time).is_ok());
         let thread = std::thread::current().name().unwrap().to_owned();
         let start = format!(" [myid:] - INFO  [{thread}:client@");
         let rest = rest.strip_prefix(start.as_str()).unwrap_or_else(|| panic!("{text}"));
@@ -200,7 +199,7 @@ mod tests {
         assert_eq!(value["fields"]["peer"], 3);
         assert_eq!(value["fields"]["reason"], "a \"b\"");
         assert_eq!(value["fields"]["shown"], "5");
-        assert!(DateTime::parse_from_rfc3339(value["time"].as_str().unwrap()).is_ok());
+        assert!(value["time"].as_str().unwrap().parse::<jiff::Timestamp>().is_ok());
         assert_eq!(value["thread"], thread);
         MY_ID.store(NO_ID, Ordering::Relaxed);
     }
