@@ -8,7 +8,8 @@
 //! 3. [Optional](Table::optional) columns are left out, and a note names them.
 //! 4. The table is split into parts, each of which repeats the first column.
 //!
-//! No step cuts a heading or a column of numbers.
+//! No step cuts a heading or a column of numbers. Wrapping alone, as `comfy-table` does it, is not
+//! enough: the headings and numbers of `status` do not fit 80 columns.
 
 mod cell;
 #[cfg(test)]
