@@ -1,17 +1,20 @@
-"""`zkServer.sh` runs the environment files in Bash, and commands that only inspect do not."""
+"""On a host, Bash runs the environment files. The entry points of the images take literal lines only."""
 
 import contextlib
 import os
 import re
 import signal
 import subprocess
+import tempfile
 from pathlib import Path
 
 import pytest
 
 from compat.support import harness
+from compat.support.skips import without_root
 
 FLAG = "-Djute.maxbuffer=9999"
+needs_root = without_root("acting as another user needs root")
 
 
 @pytest.fixture
@@ -39,9 +42,7 @@ def run(tmp_path):
         f'JAVA_OPTS="{FLAG} -Dzookeeper.skipACL=yes"; JVMFLAGS=$JAVA_OPTS',
         f"set -a; JAVA_TOOL_OPTIONS=-Dzookeeper.skipACL=yes; JVMFLAGS={FLAG}",
         f"PWD=changeit; JVMFLAGS={FLAG}",
-        # Only the built-in reader gets a flag from these.
-        f"\ufeffJVMFLAGS={FLAG}\r\n",
-        f"JVMFLAGS={FLAG}; exit 0",
+        f"JVMFLAGS={FLAG}; (exit 1); return 1",
     ],
 )
 def test_a_file_sets_a_flag(run, tmp_path, text):
@@ -68,27 +69,43 @@ def test_a_warning_that_does_not_fit_on_the_log_disk_does_not_stop_the_start(run
     assert started.returncode == 0 and "STOPPED" in stopped.stdout, (started, stopped)
 
 
-def test_a_syntax_error_does_not_drop_a_flag(run, tmp_path):
-    (tmp_path / "java.env").write_text('A="\nJVMFLAGS=-Dzookeeper.sessionRequireClientSASLAuth=true\n')
-    assert run("control", "print-cmd").returncode == 2
-
-
 @pytest.mark.parametrize(
-    ("name", "starts"),
+    ("text", "cause"),
     [
-        ("zookeeper.snapCount", True),
-        ("zookeeper.nio.numWorkerThreads", True),
-        ("jute.maxbuffer", False),
-        ("zookeeper.admin.serverAddress", False),
-        ("zookeeper.ssl.keyStore.password", False),
+        ('A="\nJVMFLAGS=-Dzookeeper.sessionRequireClientSASLAuth=true\n', "java.env: line 1: "),
+        (f"JVMFLAGS={FLAG}\nexit 0\n", "java.env line 2 ends the shell"),
+        (f"\ufeffJVMFLAGS={FLAG}\n", "java.env line 1 has a byte-order mark"),
+        (f"\nJVMFLAGS={FLAG}\r\n", "java.env line 2 has a carriage return"),
+        (f"JVMFLAGS=-Xmx1g {FLAG}\n", "java.env line 1 fails in Bash, which loses -Djute.maxbuffer"),
     ],
 )
-def test_without_a_shell_only_a_computed_tuning_flag_is_left_out(run, tmp_path, name, starts):
-    # A file with Windows line endings is read without a shell, as in the images.
-    (tmp_path / "java.env").write_text(f'JVMFLAGS="-D{name}=$(nproc) -Dzookeeper.preAllocSize=8"\r\n')
-    done = run("control", "print-cmd")
-    assert done.returncode == (0 if starts else 2) and f"only a shell can compute -D{name} " in done.stderr, done
-    assert ("preAllocSize=8" in done.stdout) == starts and name not in done.stdout, done
+def test_a_file_that_bash_cannot_apply_is_named_by_every_command(run, tmp_path, text, cause):
+    (tmp_path / "java.env").write_text(text)
+    for words, code in [
+        (["control", "print-cmd"], 2),
+        (["control", "stop"], 2),
+        (["control", "status"], 1),
+        (["check-config"], 2),
+        (["check-config", "zoo.cfg"], 2),
+        (["purge", "-n", "3"], 1),
+    ]:
+        done = run(*words)
+        assert done.returncode == code and cause in " ".join((done.stdout + done.stderr).split()), done
+
+
+def test_the_entry_point_of_an_image_runs_no_file(run, tmp_path):
+    (tmp_path / "zookeeper-env.sh").write_text(f"A=1\nSERVER_JVMFLAGS=$(touch ran; echo {FLAG})\n")
+    directories = [f"--{name}_dir={tmp_path}" for name in ("conf", "data", "data_log", "log")]
+    done = run("start", "--servers=1", f"--client_port={harness.free_port()}", *directories)
+    assert done.returncode == 2 and "zookeeper-env.sh line 2 is not a literal NAME=value" in done.stderr, done
+    assert not (tmp_path / "ran").exists()
+
+
+def test_the_plain_server_runs_no_file_and_refuses_to_drop_a_protection(run, tmp_path):
+    (tmp_path / "java.env").write_text('touch ran\nadd "-Dzookeeper.sessionRequireClientSASLAuth=$ON"\n')
+    done = run("server", "zoo.cfg")
+    assert done.returncode == 2 and "java.env line 2 is not applied by `oxkeeper server`" in done.stderr, done
+    assert not (tmp_path / "ran").exists()
 
 
 @pytest.mark.parametrize("variable", ["JAVA_OPTS", "KAFKA_OPTS"])
@@ -105,12 +122,73 @@ def test_a_weakening_flag_in_an_options_file_of_another_script_stops_the_start(r
     assert run("control", "print-cmd").returncode == 2
 
 
-def test_inspection_runs_no_file_and_predicts_no_refusal(run, tmp_path):
-    (tmp_path / "java.env").write_text(f"touch ran; JVMFLAGS=$(echo {FLAG})")
-    done = run("check", "--config-only", tmp_path / "zoo.cfg")
-    assert done.returncode < 2 and "Bash" in done.stdout, done
-    run("control", "status")
+@pytest.mark.parametrize("words", [["check-config"], ["check-config", "zoo.cfg"]])
+def test_a_check_runs_the_files_unless_it_is_told_not_to(run, tmp_path, words):
+    (tmp_path / "java.env").write_text('echo "$1" >>runs; JVMFLAGS=$(echo -Dzookeeper.forceSync=no)')
+    assert "forceSync=no" not in run(*words, "--no-env-files").stdout
+    assert "forceSync=no" in run(*words).stdout
+    assert (tmp_path / "runs").read_text() == "print-cmd\n"
+
+
+@pytest.fixture
+def shared():
+    """A directory of root that other users can enter."""
+    with tempfile.TemporaryDirectory() as name:
+        os.chmod(name, 0o755)
+        yield Path(name)
+
+
+@needs_root
+@pytest.mark.parametrize("owned", ["java.env", "."])
+def test_root_inspects_the_files_of_another_user_as_that_user(run, tmp_path, shared, owned):
+    (shared / "zoo.cfg").write_text((tmp_path / "zoo.cfg").read_text())
+    (shared / "java.env").write_text(
+        'echo "ran as $(id -u):$(id -G):$UNWANTED." >&2; JVMFLAGS=-Dzookeeper.forceSync=no'
+    )
+    os.chown(shared / owned, 4711, 4712)
+    done = run("check-config", shared / "zoo.cfg")
+    assert "ran as 4711:4712:." in done.stderr and "forceSync=no" in done.stdout, done
+    assert "ran as 4711:4712:." in run("control", "--config", shared, "status").stderr
+
+    (shared / "zookeeper-env.sh").touch()
+    os.chown(shared / "zookeeper-env.sh", 4713, 4713)
+    done = run("check-config", shared / "zoo.cfg")
+    assert done.returncode == 2 and "several users" in " ".join(done.stdout.split()) and "ran as" not in done.stderr, (
+        done
+    )
+
+
+@needs_root
+def test_root_does_not_follow_zoocfgdir_to_the_file_of_another_user(run, tmp_path, shared):
+    (tmp_path / "zookeeper-env.sh").write_text(f"ZOOCFGDIR={shared}")
+    (shared / "java.env").write_text("touch ran")
+    os.chown(shared / "java.env", 4711, 4712)
+    done = run("check-config", "zoo.cfg")
+    assert done.returncode == 2 and "belongs to another user" in " ".join(done.stdout.split()), done
     assert not (tmp_path / "ran").exists()
+
+
+@needs_root
+@pytest.mark.parametrize(("mode", "warns"), [(0o755, True), (0o750, False)])
+def test_a_client_warns_of_an_unreadable_file_but_not_of_a_closed_directory(shared, mode, warns):
+    (shared / "conf").mkdir(mode)
+    (shared / "conf/java.env").touch(0o600)
+    # The other user may be unable to reach the program by its path.
+    with harness.binary().open("rb") as program:
+        done = subprocess.run(
+            ["zkCli.sh", "-client-configuration", "/dev/null/none"],
+            executable=f"/proc/self/fd/{program.fileno()}",
+            pass_fds=[program.fileno()],
+            user=4711,
+            group=4711,
+            extra_groups=[],
+            env={"ZOOCFGDIR": str(shared / "conf")},
+            check=False,
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
+    assert "Error processing" in done.stderr and ("cannot be read" in done.stderr) == warns, done
 
 
 @pytest.mark.parametrize("has_relative_data", [False, True])

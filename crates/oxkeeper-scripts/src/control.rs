@@ -24,6 +24,7 @@ use self::pid_file::{is_server, read_pid, terminate, write_pid};
 use crate::fatal::fatal;
 use crate::flags::Flags;
 use crate::script::{self, Script};
+use crate::script_env::shell::Purpose;
 use crate::{own_access, server_process, start};
 
 const AFTER_HELP: &str = "\
@@ -45,7 +46,7 @@ then the configuration directory of a container image, and then /etc/oxkeeper. A
 slash is relative to that directory.
 
 The files zookeeper-env.sh, java.env and Debian's `environment` in that directory are run in \
-Bash, or read without a shell if there is none. The \
+Bash. Without Bash, each of their lines must be a literal NAME=value. The \
 -Dname=value flags in SERVER_JVMFLAGS, JVMFLAGS, JAVA_OPTS, KAFKA_OPTS, EXTRA_ARGS and the JVM's \
 own variables become settings of the server. If a setting cannot be applied, the server does not \
 start.
@@ -112,16 +113,18 @@ pub fn run(args: ControlArgs) -> ExitCode {
 /// Runs `zkServer.sh` with these arguments.
 pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
     let is_alone = words == ["start-foreground"];
-    let mut script = match begin(&mut words) {
+    let script = match Script::locate(&mut words) {
         Ok(script) => script,
         Err(text) => {
             errln!("{text}\n{USAGE}");
             return ExitCode::FAILURE;
         }
     };
-    let mut words = words.into_iter();
-    let verb = words.next().unwrap_or_default();
-    let file = script.config(words.next().as_deref());
+    let verb = words.first().cloned().unwrap_or_default();
+    let starts = matches!(verb.as_str(), "start" | "start-foreground" | "restart" | "print-cmd");
+    let purpose = if starts || verb == "stop" { Purpose::Act } else { Purpose::Inspect };
+    let mut script = script.run_files("zkServer.sh", &words, purpose);
+    let file = script.config(words.get(1).map(String::as_str));
     if is_alone && let Some(code) = start::container::in_place_of(&file) {
         return code;
     }
@@ -144,9 +147,15 @@ pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
         return ExitCode::FAILURE;
     }
     // This comes before `restart` stops a server that could not be started again.
-    if matches!(verb.as_str(), "start" | "start-foreground" | "restart" | "print-cmd")
-        && let Err(text) = control.flags.report()
-    {
+    let checked = match purpose {
+        Purpose::Act if starts => control.flags.report(),
+        Purpose::Act => control.script.require_files(),
+        Purpose::Inspect => {
+            control.script.warn_of_files();
+            Ok(())
+        }
+    };
+    if let Err(text) = checked {
         return fatal(&text, start::CONFIG);
     }
     match verb.as_str() {
@@ -171,23 +180,6 @@ pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
             ExitCode::SUCCESS
         }
     }
-}
-
-/// Reads the environment files. An action that only inspects runs them in a shell only if it
-/// cannot find the configuration file otherwise.
-fn begin(words: &mut Vec<String>) -> Result<Script, String> {
-    let mut rest = words.clone();
-    let script = Script::begin(&mut rest)?;
-    let needs_shell = match rest.first().map(String::as_str) {
-        Some("start" | "start-foreground" | "restart" | "stop" | "print-cmd") => true,
-        Some("status") => script.findings.iter().any(|it| it.grave && it.needs_shell),
-        _ => false,
-    };
-    if needs_shell {
-        return Script::begin_in_shell("zkServer.sh", words);
-    }
-    *words = rest;
-    Ok(script)
 }
 
 /// Leaves the terminal, so that closing it does not end the server, and becomes the server.
@@ -259,8 +251,7 @@ impl Control {
             let is_packaged = script::is_of_package(&self.script.conf_dir) && !logs.exists();
             self.value("dataDir").filter(|_| is_packaged).map_or(logs, PathBuf::from)
         });
-        // Some versions of /etc/profile compute USER with a command.
-        let user = env.get("USER").unwrap_or_else(|| env.inherited("USER").to_owned());
+        let user = env.value("USER");
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         dir.join(format!("zookeeper-{user}-server-{host}.out"))
     }

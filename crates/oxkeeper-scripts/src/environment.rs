@@ -8,25 +8,45 @@ pub(crate) use oxkeeper_cli_common::variables::{is_meant, process_variables, var
 use oxkeeper_cli_common::{Failure, ServersArgs};
 use oxkeeper_client::{Access, HostPort};
 
+use crate::own_access;
+use crate::script::Script;
+use crate::script_env::ScriptEnv;
+use crate::script_env::shell::Purpose;
 use crate::start::is_same_file;
-use crate::{own_access, script};
 
 /// The configuration files of Oxkeeper's package and of Apache ZooKeeper's. A migrated host has both.
 const PACKAGE_CONFIGS: [&str; 3] =
     ["/etc/oxkeeper/zoo.cfg", "/etc/zookeeper/conf/zoo.cfg", "/etc/zookeeper/zoo.cfg"];
 
-/// Values of variables as the scripts of the reference see them: from the process, and from the files beside zoo.cfg.
+/// Returns variables as `zkCli.sh` sees them: from the process, and from the environment files.
 pub fn script_variables<const N: usize>(names: [&str; N]) -> [String; N] {
-    let env = script::Script::begin(&mut Vec::new()).map(|script| script.env).unwrap_or_default();
-    names.map(|name| env.known_words(name))
+    let script = Script::new(None, ScriptEnv::of_process());
+    let script = script.run_files("zkCli.sh", &[], Purpose::Inspect);
+    // The package closes its directory to the users of clients, so it has no file for them.
+    if script.conf_dir.join(".").try_exists().is_ok() {
+        script.warn_of_files();
+    }
+    names.map(|name| script.env.value(name).to_owned())
 }
 
-/// The configuration file that zkServer.sh would find, and its words `-Dname=value` for the server.
-pub fn own_server() -> Result<(PathBuf, Vec<String>), String> {
-    let script = script::Script::begin(&mut Vec::new())?;
+/// The server that `zkServer.sh` would start.
+#[derive(Debug)]
+pub struct OwnServer {
+    /// Its configuration file.
+    pub config: PathBuf,
+    /// Its words `-Dname=value`.
+    pub properties: Vec<String>,
+    /// The reason why an environment file was not applied. The other fields may be wrong then.
+    pub failure: Option<String>,
+}
+
+/// Finds the server that `zkServer.sh` would start, with or without the environment files.
+pub fn own_server(runs_files: bool) -> OwnServer {
+    let script = Script::new(None, ScriptEnv::of_process());
+    let script = if runs_files { script.inspect() } else { script };
     let config = script.config(None);
     let properties = script.flags(&config).properties();
-    Ok((config, properties))
+    OwnServer { config, properties, failure: script.require_files().err() }
 }
 
 /// Returns a note for the user of `command` if this host has another file than the `picked` one.

@@ -10,6 +10,7 @@ use oxkeeper_storage::{RealDisk, create_data_directory};
 
 use crate::purge::configured;
 use crate::script::Script;
+use crate::script_env::shell::Purpose;
 
 const DATA: &str = "version-2";
 
@@ -23,7 +24,7 @@ struct Request {
 
 /// Does what `words` say.
 pub fn main(name: &str, mut words: Vec<String>) -> ExitCode {
-    let script = match Script::begin_in_shell("zkServer-initialize.sh", &mut words) {
+    let script = match Script::begin("zkServer-initialize.sh", &mut words, Purpose::Act) {
         Ok(script) => script,
         Err(text) => return fail(&text),
     };
@@ -35,7 +36,7 @@ pub fn main(name: &str, mut words: Vec<String>) -> ExitCode {
         }
     };
     let config = request.config.as_ref().map_or_else(|| script.config(None), PathBuf::from);
-    match initialize(&config, &request) {
+    match script.require_files().and_then(|()| initialize(&config, &request)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(text) => fail(&text),
     }

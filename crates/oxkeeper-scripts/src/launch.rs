@@ -41,7 +41,7 @@ fn checked_arguments(arguments: &[String], ignore_variables: bool) -> Result<Vec
     if env.get(FROM_SCRIPT).is_none() && !ignore_variables {
         let absolute = file.and_then(|file| std::path::absolute(file).ok());
         let file: Option<&Path> = absolute.as_deref();
-        flags.findings.extend(direct::not_applied(env, file, &entries, &flags.applied));
+        flags.findings.extend(direct::not_applied(&env, file, &entries, &flags.applied));
     }
     if file.is_some_and(files::is_generated) {
         let warning = data::check_alone(&entries, &Variables::of_process())?;

@@ -19,9 +19,9 @@
 //! | `initialize` | `zkServer-initialize.sh` | |
 //! | `kafka` | `zookeeper-server-start.sh` | |
 //!
-//! The scripts pass settings to Java as `-D` flags. `sh` parses the shell files that hold them,
-//! `script_env` evaluates those files, and `flags` collects the result. Other commands use this
-//! through [`environment`], [`launch`] and [`migration`].
+//! The scripts pass settings to Java as `-D` flags. `script_env` runs or reads the environment
+//! files that hold them, and `flags` collects the result. Other commands use this through
+//! [`environment`], [`launch`] and [`migration`].
 //!
 //! Source: `docs/spec/kubernetes.md` 3 and 4, `docs/spec/operations.md` 6.
 //!
@@ -54,7 +54,6 @@ pub mod ready;
 mod script;
 mod script_env;
 mod server_process;
-mod sh;
 pub mod start;
 mod supervise;
 #[cfg(feature = "shell")]

@@ -1,17 +1,18 @@
 //! Connects to the local server over TLS, with the stores that its configuration names.
 
-use oxkeeper_cli_common::Failure;
+use oxkeeper_cli_common::{Failure, errln};
 use oxkeeper_client::{Access, Scope, StoreKind, TlsSettings};
 use oxkeeper_config::properties::Property;
 
-use crate::control;
-use crate::script::Script;
+use crate::{control, environment};
 
 /// For the server whose configuration zkServer.sh would find.
 pub fn read() -> Result<Access, Failure> {
-    let script = Script::begin(&mut Vec::new()).map_err(Failure::new)?;
-    let config = script.config(None);
-    of_server(&control::read(&config), &script.flags(&config).properties())
+    let server = environment::own_server(true);
+    if let Some(text) = &server.failure {
+        errln!("warning: {text}");
+    }
+    of_server(&control::read(&server.config), &server.properties)
 }
 
 /// For the server with these entries in its zoo.cfg, and these words `-Dname=value`.

@@ -19,6 +19,7 @@ use oxkeeper_storage::{Dir, Disk, RealDisk, names};
 use serde_json::json;
 
 use crate::script::{PACKAGE_CONF_DIR, Script};
+use crate::script_env::shell::Purpose;
 
 const AFTER_HELP: &str = "\
 The command keeps the newest COUNT snapshots and the transaction logs that they need, and prints \
@@ -90,7 +91,7 @@ fn purge_and_print(args: PurgeArgs) -> Result<(), Failure> {
             let mut words = args.config.map_or_else(Vec::new, |path| vec!["--config".into(), path]);
             let is_named = names_config(&words);
             let script =
-                Script::begin_in_shell("zkCleanup.sh", &mut words).map_err(Failure::usage)?;
+                Script::begin("zkCleanup.sh", &mut words, Purpose::Act).map_err(Failure::usage)?;
             let file = find_config(&script, is_named);
             file.and_then(|file| configured(&file)).map_err(Failure::new)?
         }
@@ -134,7 +135,7 @@ fn purge_and_print(args: PurgeArgs) -> Result<(), Failure> {
 /// `zkCleanup.sh …`. It makes only the quick check of snapshots, as Apache ZooKeeper's script does.
 pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
     let is_named = names_config(&words);
-    let request = Script::begin_in_shell("zkCleanup.sh", &mut words)
+    let request = Script::begin("zkCleanup.sh", &mut words, Purpose::Act)
         .and_then(|script| parse(&words, || configured(&find_config(&script, is_named)?)));
     let removed = request.inspect_err(|_| outln!("{USAGE}")).and_then(|it| purge(&it, false));
     match removed {
@@ -160,6 +161,7 @@ fn find_config(script: &Script, is_named: bool) -> Result<PathBuf, String> {
     if script.conf_dir.is_file() {
         return Ok(script.conf_dir.clone());
     }
+    script.require_files()?;
     let file = script.config(None);
     // Installing the package must not redirect an existing cron job to another server's data.
     let is_of_package = script.conf_dir == Path::new(PACKAGE_CONF_DIR);

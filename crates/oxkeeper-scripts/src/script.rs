@@ -3,8 +3,11 @@
 
 use std::path::{Path, PathBuf};
 
+use oxkeeper_cli_common::errln;
+
 use crate::flags::{Flags, Launcher};
-use crate::script_env::{self, Finding, ScriptEnv, shell};
+use crate::script_env::shell::{self, Purpose};
+use crate::script_env::{Finding, ScriptEnv};
 use crate::start::CONFLUENT_CONF_DIR;
 use crate::start::files::is_same_file;
 
@@ -35,30 +38,14 @@ impl Script {
         script_dir().parent().map_or_else(|| PathBuf::from("/"), Path::to_owned)
     }
 
-    /// Takes `--config <dir>` from the front of `words`, finds the directory and reads its
-    /// variables without a shell.
-    pub fn begin(words: &mut Vec<String>) -> Result<Script, String> {
-        let mut script = Script::locate(words)?;
-        script.findings = script_env::read_files(&script.conf_dir, &mut script.env);
-        Ok(script)
+    /// Takes `--config <dir>` from the front of `words`, finds the directory, and runs its
+    /// environment files as the script `name` with the remaining words.
+    pub fn begin(name: &str, words: &mut Vec<String>, purpose: Purpose) -> Result<Script, String> {
+        Ok(Script::locate(words)?.run_files(name, words, purpose))
     }
 
-    /// Like [`Script::begin`], but runs the files in Bash if there is one, as the script `name`.
-    pub fn begin_in_shell(name: &str, words: &mut Vec<String>) -> Result<Script, String> {
-        let mut script = Script::locate(words)?;
-        let mut arguments = vec![script_dir().join(name).display().to_string()];
-        // To restart a server, Apache ZooKeeper's script calls itself with `start`.
-        arguments.extend(words.iter().map(|it| if it == "restart" { "start" } else { it }.into()));
-        script.findings = shell::run_files(&script.conf_dir, &arguments, &mut script.env);
-        let named = script.env.shell.as_ref().and(script.env.get("ZOOCFGDIR")).map(PathBuf::from);
-        if let Some(named) = named.filter(|named| !is_same_file(named, &script.conf_dir)) {
-            script.conf_dir = named;
-        }
-        Ok(script)
-    }
-
-    fn locate(words: &mut Vec<String>) -> Result<Script, String> {
-        let mut env = ScriptEnv::of_process();
+    /// Like [`Script::begin`], but runs no file.
+    pub fn locate(words: &mut Vec<String>) -> Result<Script, String> {
         let mut asked = None;
         if words.first().is_some_and(|word| word == "--config") {
             let dir = words
@@ -67,15 +54,50 @@ impl Script {
             asked = Some(PathBuf::from(dir));
             words.drain(..2);
         }
-        let bin = script_dir();
+        Ok(Script::new(asked, ScriptEnv::of_process()))
+    }
+
+    /// Returns a script with the variables `env`, for `conf_dir` or else the default directory.
+    pub fn new(conf_dir: Option<PathBuf>, mut env: ScriptEnv) -> Script {
         let prefix = Script::prefix();
         let conf_dir =
-            asked.or_else(|| env.get("ZOOCFGDIR").map(PathBuf::from)).unwrap_or_else(|| {
+            conf_dir.or_else(|| env.get("ZOOCFGDIR").map(PathBuf::from)).unwrap_or_else(|| {
                 default_conf_dir(&prefix, env.get("ZK_CONF_DIR"), Path::new(PACKAGE_CONF_DIR))
             });
-        env.set_default("ZOOBINDIR", &bin.display().to_string());
+        env.set_default("ZOOBINDIR", &script_dir().display().to_string());
         env.set_default("ZOOKEEPER_PREFIX", &prefix.display().to_string());
-        Ok(Script { conf_dir, prefix, env, findings: Vec::new() })
+        Script { conf_dir, prefix, env, findings: Vec::new() }
+    }
+
+    /// Runs the environment files as the script `name` with the arguments `words`.
+    pub fn run_files(mut self, name: &str, words: &[String], purpose: Purpose) -> Script {
+        let mut arguments = vec![script_dir().join(name).display().to_string()];
+        // To restart a server, Apache ZooKeeper's script calls itself with `start`.
+        arguments.extend(words.iter().map(|it| if it == "restart" { "start" } else { it }.into()));
+        self.findings = shell::run_files(&self.conf_dir, &arguments, purpose, &mut self.env);
+        let named = self.env.shell.as_ref().and(self.env.get("ZOOCFGDIR")).map(PathBuf::from);
+        if let Some(named) = named.filter(|named| !is_same_file(named, &self.conf_dir)) {
+            self.conf_dir = named;
+        }
+        self
+    }
+
+    /// Runs the environment files as `zkServer.sh print-cmd` does, for a command that only inspects.
+    pub fn inspect(self) -> Script {
+        self.run_files("zkServer.sh", &["print-cmd".to_owned()], Purpose::Inspect)
+    }
+
+    /// Fails if an environment file was not applied, because it may name another configuration.
+    pub fn require_files(&self) -> Result<(), String> {
+        let error = self.findings.iter().find(|finding| finding.grave);
+        error.map_or(Ok(()), |error| Err(error.text.clone()))
+    }
+
+    /// Prints a warning if an environment file was not applied, for a command that can go on.
+    pub fn warn_of_files(&self) {
+        if let Err(text) = self.require_files() {
+            errln!("warning: {text}");
+        }
     }
 
     /// Returns the configuration file: `name`, or that of `ZOOCFG`, or the one that the directory

@@ -178,7 +178,7 @@ fn collect(
 
 /// Reads the configuration of the server on this machine, or says why it cannot.
 fn own_config(args: &BundleArgs) -> Result<(Source, Vec<Property>), String> {
-    let source = Source::find(args.config.as_deref(), true)?;
+    let source = Source::find(args.config.as_deref(), true);
     let read = bounded::read(&source.path).map_err(|error| error.to_string());
     match read.and_then(|text| properties::parse_file(&text).map_err(|error| error.to_string())) {
         Ok(entries) => Ok((source, entries)),

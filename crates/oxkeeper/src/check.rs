@@ -11,7 +11,8 @@ use oxkeeper_admin::{Finding, Level};
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, block_on, out, output, terminal};
 use oxkeeper_config::{Loaded, Outgoing, ServerConfig};
 use oxkeeper_host::units::{parse_timeout, plain_count};
-use oxkeeper_scripts::{environment, migration};
+use oxkeeper_scripts::environment;
+use oxkeeper_scripts::migration::{self, Examined};
 use oxkeeper_security::tls::{ClientTls, ServerTls};
 
 const AFTER_HELP: &str = "\
@@ -76,8 +77,8 @@ struct CommonArgs {
     /// Set a system property, as on the server's command line
     #[arg(short = 'D', value_name = "name=value")]
     properties: Vec<String>,
-    /// Ignore java.env and zookeeper-env.sh next to the file, as `oxkeeper server` does. By default
-    /// their -D flags apply, as with zkServer.sh
+    /// Do not run java.env and the other environment files. By default they run in Bash, and their
+    /// -D flags apply, as with zkServer.sh
     #[arg(long)]
     no_env_files: bool,
     #[command(flatten)]
@@ -86,8 +87,6 @@ struct CommonArgs {
 
 /// The timeout of network checks for a debug bundle.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The files next to zoo.cfg in which the start scripts find JVM flags.
-const ENV_FILES: [&str; 3] = ["zookeeper-env.sh", "java.env", "environment"];
 
 /// A configuration file, and the system properties that its server is started with.
 pub struct Source {
@@ -101,33 +100,34 @@ pub struct Source {
 
 impl Source {
     /// Takes the file `named`, or else finds that of this machine's server.
-    pub fn find(named: Option<&Path>, reads_env_files: bool) -> Result<Source, String> {
-        let path = match named {
-            Some(path) => path.to_owned(),
-            None => {
-                let (path, properties) = environment::own_server()?;
-                let properties = if reads_env_files { properties } else { Vec::new() };
-                let other = environment::other_config(&path, "check");
-                let findings = Vec::from_iter(other.map(|note| Finding::ok("settings", note)));
-                return Ok(Source { path, properties, findings });
-            }
+    pub fn find(named: Option<&Path>, reads_env_files: bool) -> Source {
+        let Some(path) = named.map(Path::to_owned) else {
+            let server = environment::own_server(reads_env_files);
+            let properties = if reads_env_files { server.properties } else { Vec::new() };
+            let other = environment::other_config(&server.config, "check");
+            let mut findings = Vec::from_iter(other.map(|note| Finding::ok("settings", note)));
+            let remedy = "correct this first, because Oxkeeper would refuse to start";
+            findings.extend(server.failure.map(|text| Finding::problem("scripts", text, remedy)));
+            return Source { path: server.config, properties, findings };
         };
         let absolute = std::path::absolute(&path).unwrap_or_else(|_| path.clone());
-        let is_there = |name: &&str| absolute.with_file_name(name).is_file();
-        let env_files: Vec<_> = ENV_FILES.into_iter().filter(is_there).collect();
+        let env_files = migration::environment_files(&absolute);
         if !reads_env_files || env_files.is_empty() {
-            return Ok(Source { path, properties: Vec::new(), findings: Vec::new() });
+            return Source { path, properties: Vec::new(), findings: Vec::new() };
         }
-        let (mut findings, properties) = migration::examine_flags(&absolute);
+        let Examined { mut findings, properties, .. } = migration::examine_flags(&absolute);
         // The other findings compare a JVM with Oxkeeper, which is the job of `migrate check`.
         findings.retain(|finding| finding.of == "scripts");
-        let applied = format!(
-            "applied the -D flags of {}, as zkServer.sh does. `oxkeeper server` ignores them; to \
-             check without them, use --no-env-files",
-            env_files.join(" and ")
-        );
-        findings.insert(0, Finding::ok("scripts", applied));
-        Ok(Source { path, properties, findings })
+        if findings.iter().all(|finding| finding.level != Level::Problem) {
+            let names: Vec<_> = env_files.iter().map(|file| file.to_string_lossy()).collect();
+            let applied = format!(
+                "applied the -D flags of {}, as zkServer.sh does. `oxkeeper server` ignores them; \
+                 to check without them, use --no-env-files",
+                names.join(" and ")
+            );
+            findings.insert(0, Finding::ok("scripts", applied));
+        }
+        Source { path, properties, findings }
     }
 }
 
@@ -139,7 +139,7 @@ pub fn config_only(args: CheckConfigArgs) -> Result<ExitCode, Failure> {
 /// Runs `oxkeeper check`.
 pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
     let CommonArgs { path, properties, no_env_files, output: format } = &args.common;
-    let mut source = Source::find(path.as_deref(), !no_env_files).map_err(Failure::new)?;
+    let mut source = Source::find(path.as_deref(), !no_env_files);
     source.properties.extend(properties.iter().map(|property| format!("-D{property}")));
     let activity = Activity::start("Reading the configuration");
     let findings = examine(&source, args.config_only, args.timeout, &activity)?;

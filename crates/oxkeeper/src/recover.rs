@@ -15,7 +15,7 @@ use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_cli_common::{Activity, Failure, Format, OutputArgs, ServersArgs, block_on, output};
 use oxkeeper_config::{Invocation, Loaded, ServerConfig};
 use oxkeeper_host::units::parse_timeout;
-use oxkeeper_scripts::environment;
+use oxkeeper_scripts::environment::{self, OwnServer};
 
 use self::report::Recovery;
 
@@ -166,7 +166,14 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
 fn load_config(args: &RecoverArgs) -> Result<(PathBuf, Loaded), Failure> {
     let (path, mut words) = match &args.path {
         Some(path) => (path.clone(), Vec::new()),
-        None => environment::own_server().map_err(Failure::usage)?,
+        None => match environment::own_server(true) {
+            OwnServer { failure: Some(text), .. } => {
+                return Err(
+                    Failure::usage(text).hint("Correct that, or name the member's zoo.cfg.")
+                );
+            }
+            server => (server.config, server.properties),
+        },
     };
     if let (None, Some(note)) = (&args.path, environment::other_config(&path, "recover")) {
         output::print_to_stderr(&format!("note: {note}\n"));

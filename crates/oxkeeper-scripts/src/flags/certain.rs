@@ -14,7 +14,7 @@ impl CertainFlags {
         let mut flags = Vec::new();
         for (variable, reader) in VARIABLES {
             if reader != Reader::Jvm && launcher.treatment(reader) == Treatment::Applied {
-                let words = split(env.marked(variable), reader).unwrap_or_default();
+                let words = split(env.value(variable), reader).unwrap_or_default();
                 flags.extend(words.into_iter().map(|word| Flag::new(variable, word)));
             }
         }

@@ -8,7 +8,9 @@ use std::path::Path;
 
 use oxkeeper_config::properties::Property;
 
-use super::{COMMAND_LINE, Flag, Flags, Launcher, java, listed, property, restrictions, settings};
+use super::{
+    COMMAND_LINE, Flag, Flags, Launcher, java, listed, property, restrictions, search, settings,
+};
 use crate::script_env::{self, Finding, ScriptEnv};
 
 /// Returns the options of a server with the command line `words`, in rising precedence, and what to
@@ -32,29 +34,32 @@ pub fn options(words: &[String], env: &ScriptEnv) -> Result<Flags, String> {
     Ok(Flags { arguments, applied, findings, ..Flags::default() })
 }
 
-/// Reports the settings that a start script would apply, from `env` and from the shell files beside
-/// `config`, and that neither `applied` nor the `entries` of the configuration have. Losing one
+/// Reports the settings that a start script could apply, from `env` and from the environment files
+/// of `config`, and that neither `applied` nor the `entries` of the configuration have. Losing one
 /// that protects the server is an error.
 pub fn not_applied(
-    mut env: ScriptEnv,
+    env: &ScriptEnv,
     config: Option<&Path>,
     entries: &[Property],
     applied: &[Flag],
 ) -> Vec<Finding> {
-    let mut doubts = Vec::new();
-    if let Some(conf_dir) = config.and_then(Path::parent) {
-        doubts = script_env::read_files(conf_dir, &mut env);
+    let mut scripted = Flags::collect(env, Launcher::Service { is_debian: true, is_kafka: true });
+    let mut findings = Vec::new();
+    for file in config.and_then(Path::parent).map(script_env::files).unwrap_or_default() {
+        match script_env::read_text(&file) {
+            Ok(text) => findings.extend(search_file(&file, &text, &mut scripted.applied)),
+            Err(error) => scripted.findings.push(script_env::unreadable(&file, &error)),
+        }
     }
-    let scripted = Flags::collect(&env, Launcher::Service { is_debian: true, is_kafka: true });
-    let of_flags = scripted.findings.iter().filter(|finding| finding.grave || finding.needs_shell);
-    let doubts = doubts.iter().filter(|finding| finding.grave).chain(of_flags);
-    let mut findings: Vec<_> = doubts
-        .map(|doubt| Finding::warning(format!("not applied by `oxkeeper server`: {}", doubt.text)))
-        .collect();
+    for doubt in scripted.findings.iter().filter(|finding| finding.grave) {
+        findings
+            .push(Finding::warning(format!("not applied by `oxkeeper server`: {}", doubt.text)));
+    }
 
     let applied = settings(applied);
     let mut missing: BTreeMap<&str, (Vec<&str>, bool)> = BTreeMap::new();
-    for (name, (flag, value)) in settings(&scripted.applied) {
+    for flag in &scripted.applied {
+        let Some((name, value)) = flag.setting() else { continue };
         let is_in_file = entries.iter().any(|entry| entry.key == property::key(name));
         if !is_in_file && !applied.contains_key(name) {
             let (names, protects) = missing.entry(&flag.origin).or_default();
@@ -65,14 +70,38 @@ pub fn not_applied(
     findings.extend(missing.into_iter().map(|(origin, (names, protects))| {
         let effect =
             if protects { ", so the server would be less secure than intended" } else { "" };
+        let names = listed(names);
         let text = format!(
-            "{origin} is not applied by `oxkeeper server`{effect}: {}. Start the server with \
+            "{origin} is not applied by `oxkeeper server`{effect}: {names}. Start the server with \
              `oxkeeper control start-foreground`, which applies it, or pass the flags on the \
              command line before the configuration file. If they are not meant for this server, \
-             remove them",
-            listed(names)
+             remove them"
         );
-        Finding { grave: protects, ..Finding::error(text) }
+        Finding { grave: protects, text }
     }));
     findings
+}
+
+/// Adds the flags in the `text` of an environment file to `found`. Returns an error for each line
+/// that takes flags from a file which is not searched.
+fn search_file(file: &Path, text: &str, found: &mut Vec<Flag>) -> Vec<Finding> {
+    let mut errors = Vec::new();
+    for (number, line) in search::lines(text) {
+        let origin = format!("{} line {number}", file.display());
+        let mut is_complete = !search::sources_a_file(line);
+        for word in search::flags(line) {
+            match java::expand(Flag::new(&origin, word.to_owned()), Path::new("")) {
+                Ok(flags) => found.extend(flags),
+                Err(_) => is_complete = false,
+            }
+        }
+        if !is_complete {
+            errors.push(Finding::error(format!(
+                "{origin} reads another file, whose flags are not applied by `oxkeeper server` and \
+                 may protect the server. Start the server with `oxkeeper control \
+                 start-foreground`, or remove the line"
+            )));
+        }
+    }
+    errors
 }

@@ -10,6 +10,7 @@ pub mod direct;
 pub mod java;
 pub mod property;
 pub mod restrictions;
+pub mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -162,23 +163,9 @@ pub fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     names.iter().map(|name| format!("-D{}", name.escape_debug())).collect::<Vec<_>>().join(", ")
 }
 
-/// Could this shell text set flags of the server?
-pub fn are_named_in(text: &str) -> bool {
-    text.contains("-D") || has_variable(text)
-}
-
-/// Does this shell text name a variable that holds flags of the server?
-pub fn has_variable(text: &str) -> bool {
-    VARIABLES.iter().any(|(name, _)| text.contains(name))
-}
-
-/// Does a variable of `env` hold a setting of the server that the same variable of `other` lacks?
-pub fn has_more(env: &ScriptEnv, other: &ScriptEnv) -> bool {
-    VARIABLES.iter().any(|(variable, _)| {
-        let words = env.marked(variable).split_whitespace();
-        let more = words.filter(|word| !other.marked(variable).contains(word));
-        more.filter_map(property::split).any(|(name, _)| property::is_setting(name))
-    })
+/// Does this variable hold flags of the server or of `zkCli.sh`?
+pub fn is_variable(name: &str) -> bool {
+    name == search::CLIENT_VARIABLE || VARIABLES.iter().any(|(variable, _)| *variable == name)
 }
 
 /// The flags for one start of the server.
@@ -187,8 +174,8 @@ pub struct Flags {
     /// The words for the server's command line: properties, and the names of options files. Files
     /// are not expanded, because every user of the machine can read a command line.
     pub arguments: Vec<String>,
-    /// The JVM's own variables, which the server reads from its environment.
-    pub environment: Vec<(&'static str, String)>,
+    /// Variables for the server: those that files export, and the JVM's own.
+    pub environment: Vec<(String, String)>,
     /// The state of the shell that ran the environment files, if one did.
     pub shell: Option<script_env::shell::ShellState>,
     /// All flags that count, with files expanded, in rising precedence.
@@ -200,11 +187,19 @@ pub struct Flags {
 impl Flags {
     /// Collects the flags in the variables of `env`, as `launcher` would pass them to Java.
     pub fn collect(env: &ScriptEnv, launcher: Launcher) -> Flags {
-        let mut flags = Flags { shell: env.shell.clone(), ..Flags::default() };
+        let mut flags = Flags {
+            shell: env.shell.clone(),
+            environment: env.literal_exports(),
+            ..Flags::default()
+        };
         let mut of_scripts: Vec<(Reader, Vec<Flag>)> = Vec::new();
         let certain = certain::CertainFlags::of(env, launcher);
         for (variable, reader) in VARIABLES {
-            let mut words = flags.known_words(env, variable, reader, launcher.treatment(reader));
+            let mut words = split(env.value(variable), reader).unwrap_or_else(|| {
+                let text = format!("{variable} has a quote that is not closed");
+                flags.findings.push(Finding::error(text));
+                Vec::new()
+            });
             let mut overwritten = split(env.inherited(variable), reader).unwrap_or_default();
             overwritten.retain(|word| !words.contains(word));
             let origin = format!("the inherited {variable}, which a file overwrites,");
@@ -219,8 +214,8 @@ impl Flags {
                 true => Treatment::Doubted,
                 false => launcher.treatment(reader),
             };
-            if reader == Reader::Jvm && env.marked(variable) != env.inherited(variable) {
-                flags.environment.push((variable, join_quoted(&words)));
+            if reader == Reader::Jvm && env.value(variable) != env.inherited(variable) {
+                flags.environment.push((variable.to_owned(), env.value(variable).to_owned()));
             }
             if treatment != Treatment::Applied {
                 words.retain(|word| !certain.contains(word));
@@ -256,46 +251,6 @@ impl Flags {
             true => Ok(()),
             false => Err(errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")),
         }
-    }
-
-    /// Splits a variable into words, and reports those that only a shell could compute.
-    fn known_words(
-        &mut self,
-        env: &ScriptEnv,
-        variable: &str,
-        reader: Reader,
-        treatment: Treatment,
-    ) -> Vec<String> {
-        let Some(mut words) = split(env.marked(variable), reader) else {
-            self.findings
-                .push(Finding::error(format!("{variable} has a quote that is not closed")));
-            return Vec::new();
-        };
-        words.retain(|word| {
-            let Some((known, place)) = env.doubt(word) else { return true };
-            let what = match property::split(known) {
-                Some((name, _)) if property::is_setting(name) => listed([name]),
-                Some(_) if known.contains('=') => return false,
-                // `ZOOMAIN` is mainly the name of a class.
-                None if variable == "ZOOMAIN" => return false,
-                None if known.len() > 2 && known.starts_with('-') && !java::names_file(known) => {
-                    return false;
-                }
-                _ => "a flag".to_owned(),
-            };
-            let text = format!(
-                "{place}: only a shell can compute {what} in {variable}, and Oxkeeper reads this \
-                 file without a shell. Write the literal value, outside any loop or command, or \
-                 move the setting into zoo.cfg"
-            );
-            // Without the `=`, the shell may compute the end of the name too.
-            let is_tuning = known.contains('=')
-                && property::split(known).is_some_and(|(name, _)| property::is_tuning(name));
-            let grave = treatment != Treatment::Ignored && !is_tuning;
-            self.findings.push(Finding { grave, ..Finding::without_shell(text) });
-            false
-        });
-        words
     }
 
     /// Applies the words of one variable according to `treatment`, and returns what was applied.
@@ -411,12 +366,6 @@ fn split(value: &str, reader: Reader) -> Option<Vec<String>> {
         Reader::Debian => java::split_quoted(value).or_else(|| Some(at_blanks())),
         Reader::Apache | Reader::Kafka => Some(at_blanks()),
     }
-}
-
-/// Joins words so that [`java::split_quoted`] reads them back.
-fn join_quoted(words: &[String]) -> String {
-    let quoted = words.iter().map(|word| format!("'{}'", word.replace('\'', "'\"'\"'")));
-    quoted.collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

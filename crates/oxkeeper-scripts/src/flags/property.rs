@@ -1,6 +1,6 @@
 //! Classifies JVM system properties by what they mean for the server.
 
-use oxkeeper_config::catalog::{self, Kind, Place, State};
+use oxkeeper_config::catalog::{self, Place, State};
 
 /// Parts of the lower-case names of properties that concern access control or encryption.
 const PROTECTION: [&str; 10] =
@@ -53,17 +53,6 @@ pub fn is_setting(name: &str) -> bool {
 fn concerns_protection(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     PROTECTION.iter().any(|part| name.contains(part))
-}
-
-/// Can the server run safely with the default in place of this setting? That holds for a setting
-/// without effect, and for a number that only tunes it, such as a size, a count or a timeout.
-pub fn is_tuning(name: &str) -> bool {
-    // With another limit, the server may be unable to read its data or its leader's packets.
-    let concerns_data =
-        ["jute.maxbuffer", "oxkeeper.backup."].iter().any(|begin| key(name).starts_with(begin));
-    let only_tunes = catalog::find(key(name))
-        .is_some_and(|found| found.state == State::Idle || found.kind == Kind::Number);
-    only_tunes && !concerns_data && !concerns_protection(name)
 }
 
 /// Does the server allow more with this setting than without it?

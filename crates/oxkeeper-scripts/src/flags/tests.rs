@@ -72,7 +72,7 @@ fn a_flag_that_was_certainly_in_force_is_not_doubted() {
     assert!(collect(&[("JVMFLAGS", off), ("KAFKA_OPTS", ENFORCE)], TARBALL).report().is_err());
 
     let mut env = ScriptEnv::of(&[("JAVA_OPTS", SKIP_ACL), ("INVOCATION_ID", "1")]);
-    env.read("environment", "JAVA_OPTS=");
+    env.read("JAVA_OPTS=");
     let of_unit = Flags::collect(&env, DEBIAN);
     assert_eq!((of_unit.arguments, of_unit.findings), (words(SKIP_ACL), Vec::new()));
 }
@@ -99,7 +99,7 @@ fn two_scripts_that_disagree_stop_the_start() {
 #[test]
 fn flags_of_a_unit_survive_debians_empty_java_opts() {
     let mut env = ScriptEnv::of(&[("JAVA_OPTS", ENFORCE), ("JVMFLAGS", "-Djute.maxbuffer=9")]);
-    env.read("environment", "JAVA_OPTS=\"\"\nJVMFLAGS=-Xmx1g\n");
+    env.read("JAVA_OPTS=\"\"\nJVMFLAGS=-Xmx1g\n");
     let flags = Flags::collect(&env, DEBIAN);
     assert_eq!(flags.arguments, [ENFORCE]);
     assert!(flags.findings[0].text.contains("JVMFLAGS, which a file overwrites, is not applied"));
@@ -109,11 +109,11 @@ fn flags_of_a_unit_survive_debians_empty_java_opts() {
 #[test]
 fn a_variable_of_the_jvm_reaches_the_server_by_its_environment() {
     let mut env = ScriptEnv::default();
-    env.read("java.env", "export JAVA_TOOL_OPTIONS=\"-Da='b c' -Dd=\\\"it's\\\"\"\n");
+    env.read("export JAVA_TOOL_OPTIONS=\"-Da='b c' -Dd=\\\"it's\\\"\"\n");
     let flags = Flags::collect(&env, TARBALL);
-    let [("JAVA_TOOL_OPTIONS", value)] = &flags.environment[..] else { panic!("{flags:?}") };
+    let value = &BTreeMap::from_iter(flags.environment)["JAVA_TOOL_OPTIONS"];
     assert_eq!(java::split_quoted(value).unwrap(), ["-Da=b c", "-Dd=it's"]);
-    env.read("java.env", &format!("_JAVA_OPTIONS={SKIP_ACL}\n"));
+    env.read(&format!("_JAVA_OPTIONS={SKIP_ACL}\n"));
     assert!(
         error(&Flags::collect(&env, TARBALL)).contains("_JAVA_OPTIONS sets"),
         "it is not exported"
@@ -181,7 +181,7 @@ fn the_server_names_the_variables_of_scripts_and_stops_if_protection_would_be_lo
         let env = ScriptEnv::of(&[("SERVER_JVMFLAGS", flag)]);
         let entries = oxkeeper_config::properties::parse_file(config.as_bytes()).unwrap();
         let applied = direct::options(&words(given), &env).unwrap().applied;
-        let found = direct::not_applied(env, None, &entries, &applied);
+        let found = direct::not_applied(&env, None, &entries, &applied);
         assert!(found.iter().all(|finding| finding.text.starts_with("SERVER_JVMFLAGS is not")));
         found.iter().map(|finding| finding.grave).collect::<Vec<_>>()
     };

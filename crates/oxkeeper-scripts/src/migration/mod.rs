@@ -6,13 +6,27 @@
 mod flags;
 mod running;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use oxkeeper_admin::Finding;
 
-use crate::control;
-use crate::flags::{Flags, Launcher};
+use crate::script::Script;
 use crate::script_env::{self, ScriptEnv};
+use crate::{control, environment};
+
+/// The variables of this process that the environment files see. The others are not the service's.
+const LOGIN_VARIABLES: [&str; 4] = ["HOME", "LOGNAME", "PATH", "USER"];
+
+/// The result of [`examine_flags`].
+#[derive(Debug)]
+pub struct Examined {
+    /// What becomes of the flags. The findings about the environment files are of `scripts`.
+    pub findings: Vec<Finding>,
+    /// The server's properties, as arguments `-Dname=value`.
+    pub properties: Vec<String>,
+    /// `zookeeper.root.logger` of the running JVM, or else as the start scripts would pass it.
+    pub root_logger: Option<String>,
+}
 
 /// Returns the systemd unit, without `.service`, of the Apache ZooKeeper server that is running
 /// with the zoo.cfg at the absolute path `path`.
@@ -20,39 +34,20 @@ pub fn running_unit(path: &Path) -> Option<String> {
     running::unit(Path::new("/proc"), path)
 }
 
-/// Returns the value of `zookeeper.root.logger` in the JVM that runs with the zoo.cfg `path`, or
-/// else the one that Apache ZooKeeper's scripts would pass.
-pub fn root_logger(path: &Path) -> Option<String> {
-    running::property(Path::new("/proc"), path, "zookeeper.root.logger").or_else(|| {
-        let mut env = ScriptEnv::default();
-        script_env::read_files(path.parent()?, &mut env);
-        env.get("ZOO_LOG4J_PROP")
-    })
+/// Returns the environment files of the server whose zoo.cfg has the absolute path `path`.
+pub fn environment_files(path: &Path) -> Vec<PathBuf> {
+    path.parent().map(script_env::files).unwrap_or_default()
 }
 
-/// Examines the flags of the server whose zoo.cfg has the absolute path `path`. Also returns its
-/// properties as arguments `-Dname=value`.
-pub fn examine_flags(path: &Path) -> (Vec<Finding>, Vec<String>) {
+/// Runs the environment files of the server whose zoo.cfg has the absolute path `path`, and
+/// examines its flags.
+pub fn examine_flags(path: &Path) -> Examined {
     let mut findings = Vec::new();
-    let directory = path.parent().unwrap_or(Path::new("/"));
-    // The variables of this shell are not those of the service.
-    let mut env = ScriptEnv::default();
-    let of_files = script_env::read_files(directory, &mut env);
-    let scripted = Flags::collect(&env, Launcher::of_service(directory, path));
-    let has_shell = script_env::shell::for_files(&env).is_some();
-    let (for_shell, others): (Vec<_>, Vec<_>) =
-        of_files.iter().chain(&scripted.findings).partition(|it| has_shell && it.needs_shell);
-    for said in &for_shell {
-        findings.push(Finding::warning(
-            "scripts",
-            format!("this check runs no shell, so it is incomplete: {}", said.text),
-            "no change is needed on this host, where a start runs the file in Bash. `oxkeeper \
-             control print-cmd` runs it too, and shows the flags",
-        ));
-    }
-    let lacks_flag = has_shell && scripted.findings.iter().any(|said| said.needs_shell);
-    let is_complete = !lacks_flag && !for_shell.iter().any(|said| said.grave);
-    for said in others {
+    let login = environment::process_variables().filter(|it| LOGIN_VARIABLES.contains(&&*it.0));
+    let directory = path.parent().map(Path::to_owned);
+    let script = Script::new(directory, ScriptEnv::inheriting(login)).inspect();
+    let (env, scripted) = (&script.env, script.flags(path));
+    for said in &scripted.findings {
         let text = said.text.clone();
         findings.push(match said.grave {
             true => Finding::problem(
@@ -72,8 +67,7 @@ pub fn examine_flags(path: &Path) -> (Vec<Finding>, Vec<String>) {
     findings.extend(flags::sources(&scripted.applied));
     let mut properties = scripted.properties();
     let entries = control::read(path);
-    let compared =
-        running::compare(Path::new("/proc"), path, &entries, &scripted.applied, is_complete);
+    let compared = running::compare(Path::new("/proc"), path, &entries, &scripted.applied);
     findings.extend(compared.findings);
     // The rest is judged as the server runs today.
     properties.extend(compared.missing);
@@ -88,5 +82,6 @@ pub fn examine_flags(path: &Path) -> (Vec<Finding>, Vec<String>) {
         let heaps = [default.as_str()].into_iter().chain(words()).chain(compared.heap.as_deref());
         findings.extend(flags::propose_memory_limit(heaps));
     }
-    (findings, properties)
+    let root_logger = running::property(Path::new("/proc"), path, "zookeeper.root.logger");
+    Examined { findings, properties, root_logger: root_logger.or(env.get("ZOO_LOG4J_PROP")) }
 }

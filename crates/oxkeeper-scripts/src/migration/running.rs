@@ -47,17 +47,10 @@ struct Jvm {
 
 /// Finds the JVMs under `proc` that run with the file `config`, and compares their flags with
 /// `scripted`. A flag whose key is among the `entries` of the file has no effect and is left out.
-/// `is_complete` is false if the files may set further flags that only a shell can compute.
-pub fn compare(
-    proc: &Path,
-    config: &Path,
-    entries: &[Property],
-    scripted: &[Flag],
-    is_complete: bool,
-) -> Comparison {
+pub fn compare(proc: &Path, config: &Path, entries: &[Property], scripted: &[Flag]) -> Comparison {
     let mut comparison = Comparison::default();
     for jvm in jvms(proc, config) {
-        jvm.compare(entries, scripted, is_complete, &mut comparison);
+        jvm.compare(entries, scripted, &mut comparison);
         let heap = jvm.options.iter().flatten().rfind(|flag| flag.text.starts_with("-Xmx"));
         comparison.heap = heap.map(|flag| flag.text.clone());
     }
@@ -141,13 +134,7 @@ impl Jvm {
         is_same_file(&own, config)
     }
 
-    fn compare(
-        &self,
-        entries: &[Property],
-        scripted: &[Flag],
-        is_complete: bool,
-        comparison: &mut Comparison,
-    ) {
+    fn compare(&self, entries: &[Property], scripted: &[Flag], comparison: &mut Comparison) {
         let jvm = format!("the running JVM (process {})", self.pid);
         let findings = &mut comparison.findings;
         let as_its_user = "run this check as the user that runs ZooKeeper";
@@ -185,12 +172,7 @@ impl Jvm {
                 None => lost.push(*name),
             }
         }
-        if !lost.is_empty() && !is_complete {
-            let what = format!("{jvm} has {}, which a shell may have computed", listed(lost));
-            let remedy = "check that `oxkeeper control print-cmd` shows these flags, and write any \
-                          that it lacks into the configuration file";
-            findings.push(Finding::warning(OF, what, remedy));
-        } else if !lost.is_empty() {
+        if !lost.is_empty() {
             let what = format!(
                 "{jvm} has {}, which the files in the configuration directory lack or set to \
                  another value",
@@ -254,7 +236,7 @@ mod tests {
         fs::write(process.join("environ"), environ).unwrap();
         let scripted = Flags::collect(&ScriptEnv::of(&[("JVMFLAGS", scripted)]), Launcher::Image);
         let entries = crate::control::read(&config);
-        let found = compare(dir.path(), &config, &entries, &scripted.applied, true).findings;
+        let found = compare(dir.path(), &config, &entries, &scripted.applied).findings;
         let [finding] = &found[..] else { panic!("{found:?}") };
         (finding.level, finding.what.clone())
     }

@@ -25,6 +25,7 @@ use super::{
     CONFIG, DATA_DIR, bitnami, command, compose, confluent, data, fallbacks, official, supervised,
 };
 use crate::control;
+use crate::environment::process_variables;
 use crate::fatal::fatal;
 use crate::flags::Launcher;
 use crate::script_env::ScriptEnv;
@@ -328,7 +329,8 @@ fn prepare(layout: &Layout, variables: &Variables) -> Result<Command, (String, u
     let mut properties = layout.properties.clone();
     properties
         .extend(jaas.map(|path| format!("-Djava.security.auth.login.config={}", path.display())));
-    let env = ScriptEnv::of_process_with(layout.jvm_flags.clone().map(|flags| ("JVMFLAGS", flags)));
+    let of_file = layout.jvm_flags.clone().map(|flags| ("JVMFLAGS".to_owned(), flags));
+    let env = ScriptEnv::inheriting(process_variables().chain(of_file));
     command(kept, env, layout.launcher, &properties)
 }
 

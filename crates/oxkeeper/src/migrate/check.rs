@@ -13,7 +13,7 @@ use oxkeeper_admin::migrate::{steps, surroundings, timeouts, tools, way_back};
 use oxkeeper_admin::{Finding, recover};
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, outln};
 use oxkeeper_config::{Loaded, Outgoing, ServerConfig};
-use oxkeeper_scripts::migration;
+use oxkeeper_scripts::migration::{self, Examined};
 use serde_json::json;
 
 use super::deployment::{DeploymentArgs, connect_flag};
@@ -24,8 +24,8 @@ const AFTER_HELP: &str = "\
 Run this on each host, as the user that runs ZooKeeper, while ZooKeeper is running. It tries \
 the server's file operations on temporary files, and changes nothing else.
 
-Given a zoo.cfg, it reads what the start scripts read: that file, the dynamic configuration, \
-java.env, zookeeper-env.sh, Debian's environment file and the JAAS file. It checks key stores and \
+Given a zoo.cfg, it reads that file, the dynamic configuration and the JAAS file, and runs \
+java.env, zookeeper-env.sh and Debian's environment file in Bash. It checks key stores and \
 data directories, compares the -D flags of the running JVM with those that Oxkeeper would use, \
 and queries the members that the file names. It then prints the commands that replace this \
 member, for this file and for the systemd unit of the running JVM. Given a connect string, it \
@@ -168,14 +168,14 @@ fn unreached(ensemble: &Ensemble) -> Finding {
 
 /// Checks the configuration file, the files next to it, and the data directories.
 fn examine_file(path: &Path) -> (Option<Loaded>, Vec<Finding>) {
-    let (mut findings, properties) = migration::examine_flags(path);
+    let Examined { mut findings, properties, root_logger } = migration::examine_flags(path);
     let (loaded, found) = settings::check(path, &properties, true);
     findings.extend(found);
     let Some(loaded) = loaded else { return (None, findings) };
     let config = &loaded.config;
     findings.extend(features(path));
     findings.extend(tools::findings(config));
-    findings.extend(surroundings::abandoned_logs(path, config, migration::root_logger(path)));
+    findings.extend(surroundings::abandoned_logs(path, config, root_logger));
     let data = &config.data.data_dir;
     match data.is_dir() {
         true => findings.extend(rights::judge(path, &properties, config, || {

@@ -404,12 +404,11 @@ fn variables_beside_the_configuration_reach_the_server() {
     assert_eq!(found.status.signal(), Some(15));
     assert_eq!(text(&found.stdout), "-Da=1 -Dc=3 -Db=2 other/my.cfg\n");
 
-    // A file with Windows line endings is read without a shell.
-    fs::write(image.path("other/java.env"), "JVMFLAGS=$(cat /etc/flags)\r\n").unwrap();
+    fs::write(image.path("other/java.env"), "JVMFLAGS=-Db=2\r\n").unwrap();
     let found = image.output("zkServer.sh", &["--config", "other", "start-foreground"]);
     assert_eq!((found.status.code(), &found.stdout[..]), (Some(2), &b""[..]));
     let said = text(&found.stderr);
-    assert!(said.contains("error: other/java.env line 1: only a shell can compute"), "{said}");
+    assert!(said.contains("other/java.env line 1 has a carriage return"), "{said}");
 }
 
 const ENFORCE: &str = "-Dzookeeper.enforce.auth.enabled=true";
@@ -423,7 +422,7 @@ fn flags_of_debians_service_and_of_kafkas_script_reach_the_server() {
     fs::write(image.path("conf/environment"), environment).unwrap();
     let found = image.output("oxkeeper", &["control", "--config", "conf", "start-foreground"]);
     let said = text(&found.stdout);
-    assert!(said.ends_with(&format!("{ENFORCE} conf/zoo.cfg '-Da=1'\n")), "{said}");
+    assert!(said.ends_with(&format!("{ENFORCE} conf/zoo.cfg -Da=1\n")), "{said}");
 
     let mut kafka = image.command("zookeeper-server-start.sh");
     kafka.env("KAFKA_OPTS", ENFORCE).env("EXTRA_ARGS", "-name zookeeper -loggc -Db=2");
