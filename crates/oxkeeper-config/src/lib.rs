@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`catalog`] | declares every setting with its default and its help text |
 //! | [`properties`] | parses and writes Java properties files |
+//! | [`bitnami`] | translates the variables of Bitnami's image into zoo.cfg |
 //! | [`compat`] | lists the differences between the releases that `oxkeeper.compat` can name |
 //! | [`members_file`] | reads the file in which the Kubernetes operator records an ensemble |
 //! | [`reload`] | defines the messages between `oxkeeper reload` and the server |
@@ -32,6 +33,7 @@ use oxkeeper_replica::rate_limits::{Rate, Target};
 
 mod audit;
 mod backup;
+pub mod bitnami;
 pub mod catalog;
 mod clients;
 pub mod compat;

@@ -122,6 +122,11 @@ pub fn remove_entries(
     Ok(kept)
 }
 
+/// Returns the line that sets `key`, which needs no escapes, to `value`.
+pub fn line(key: &str, value: &str) -> String {
+    format!("{key}={}\n", escape(value))
+}
+
 /// Escapes a value, so that both [`parse`] and Java read it back unchanged.
 pub fn escape(value: &str) -> String {
     let mut escaped = String::with_capacity(value.len());

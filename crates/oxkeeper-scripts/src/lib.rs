@@ -29,25 +29,19 @@
 
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
-// Only `links` calls the entry points of some scripts.
-#![cfg_attr(not(feature = "shell"), allow(dead_code))]
 
 pub mod control;
 pub mod environment;
 mod fatal;
 mod flags;
 pub mod gen_config;
-#[cfg(feature = "shell")]
 mod initialize;
-#[cfg(feature = "shell")]
 mod kafka;
 pub mod launch;
-#[cfg(feature = "shell")]
 pub mod links;
 pub mod metrics;
 pub mod migration;
 mod own_access;
-#[cfg(feature = "shell")]
 pub mod purge;
 mod query;
 pub mod ready;
@@ -56,7 +50,5 @@ mod script_env;
 mod server_process;
 pub mod start;
 mod supervise;
-#[cfg(feature = "shell")]
 pub mod toolkit;
-#[cfg(feature = "shell")]
 pub mod zkcli;

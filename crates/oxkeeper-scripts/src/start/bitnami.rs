@@ -1,90 +1,12 @@
-//! The environment of Bitnami's image and of its chart: variables, directories, user.
+//! The environment of Bitnami's image and of its chart: directories, user and logins.
+//! [`oxkeeper_config::bitnami`] translates its variables into zoo.cfg.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::container::{Entry, Layout, Number, line};
+use oxkeeper_config::bitnami::{ANYBODY, AUTH, CLIENT_TLS, DATA_DIR, QUORUM_AUTH, list, zoo_cfg};
+
+use super::container::{Layout, Number};
 use super::variables::Variables;
-
-const KEYS: &[Entry] = &[
-    ("ZOO_DATA_LOG_DIR", "dataLogDir", ""),
-    ("ZOO_PORT_NUMBER", "clientPort", "2181"),
-    ("ZOO_TICK_TIME", "tickTime", "2000"),
-    ("ZOO_INIT_LIMIT", "initLimit", "10"),
-    ("ZOO_SYNC_LIMIT", "syncLimit", "5"),
-    ("ZOO_PRE_ALLOC_SIZE", "preAllocSize", "65536"),
-    ("ZOO_SNAPCOUNT", "snapCount", "100000"),
-    ("ZOO_MAX_CNXNS", "maxCnxns", "0"),
-    ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns", "60"),
-    ("ZOO_MAX_SESSION_TIMEOUT", "maxSessionTimeout", "40000"),
-    ("ZOO_AUTOPURGE_INTERVAL", "autopurge.purgeInterval", "0"),
-    ("ZOO_AUTOPURGE_RETAIN_COUNT", "autopurge.snapRetainCount", "3"),
-    ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist", "srvr, mntr"),
-    ("ZOO_PEER_TYPE", "peerType", ""),
-];
-
-/// Variables that say yes or no, and their keys.
-const SWITCHES: &[(&str, &str)] = &[
-    ("ZOO_RECONFIG_ENABLED", "reconfigEnabled"),
-    ("ZOO_LISTEN_ALLIPS_ENABLED", "quorumListenOnAllIPs"),
-    ("ZOO_ENABLE_ADMIN_SERVER", "admin.enableServer"),
-];
-
-/// What belongs to a variable that says yes. What is always so has no variable.
-const PARTS: &[(&str, &[Entry])] = &[
-    (
-        "ZOO_ENABLE_ADMIN_SERVER",
-        &[
-            ("ZOO_ADMIN_SERVER_PORT_NUMBER", "admin.serverPort", "8080"),
-            ("ZOO_ADMIN_SERVER_ADDRESS", "admin.serverAddress", "127.0.0.1"),
-        ],
-    ),
-    (
-        "ZOO_ENABLE_PROMETHEUS_METRICS",
-        &[
-            (
-                "",
-                "metricsProvider.className",
-                "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
-            ),
-            ("ZOO_PROMETHEUS_METRICS_PORT_NUMBER", "metricsProvider.httpPort", "7000"),
-        ],
-    ),
-    (
-        CLIENT_TLS,
-        &[
-            ("ZOO_TLS_PORT_NUMBER", "secureClientPort", "3181"),
-            ("ZOO_TLS_CLIENT_AUTH", "ssl.clientAuth", "need"),
-            ("ZOO_TLS_CLIENT_KEYSTORE_FILE", "ssl.keyStore.location", ""),
-            ("ZOO_TLS_CLIENT_KEYSTORE_TYPE", "ssl.keyStore.type", ""),
-            ("ZOO_TLS_CLIENT_KEYSTORE_PASSWORD", "ssl.keyStore.password", ""),
-            ("ZOO_TLS_CLIENT_TRUSTSTORE_FILE", "ssl.trustStore.location", ""),
-            ("ZOO_TLS_CLIENT_TRUSTSTORE_TYPE", "ssl.trustStore.type", ""),
-            ("ZOO_TLS_CLIENT_TRUSTSTORE_PASSWORD", "ssl.trustStore.password", ""),
-        ],
-    ),
-    (
-        "ZOO_TLS_QUORUM_ENABLE",
-        &[
-            ("", "sslQuorum", "true"),
-            ("ZOO_TLS_QUORUM_CLIENT_AUTH", "ssl.quorum.clientAuth", "need"),
-            ("ZOO_TLS_QUORUM_KEYSTORE_FILE", "ssl.quorum.keyStore.location", ""),
-            ("ZOO_TLS_QUORUM_KEYSTORE_TYPE", "ssl.quorum.keyStore.type", ""),
-            ("ZOO_TLS_QUORUM_KEYSTORE_PASSWORD", "ssl.quorum.keyStore.password", ""),
-            ("ZOO_TLS_QUORUM_TRUSTSTORE_FILE", "ssl.quorum.trustStore.location", ""),
-            ("ZOO_TLS_QUORUM_TRUSTSTORE_TYPE", "ssl.quorum.trustStore.type", ""),
-            ("ZOO_TLS_QUORUM_TRUSTSTORE_PASSWORD", "ssl.quorum.trustStore.password", ""),
-        ],
-    ),
-    (
-        QUORUM_AUTH,
-        &[
-            ("", "quorum.auth.enableSasl", "true"),
-            ("", "quorum.auth.learnerRequireSasl", "true"),
-            ("", "quorum.auth.serverRequireSasl", "true"),
-        ],
-    ),
-];
 
 /// Protection that a zoo.cfg somebody else wrote must have as well: variable and key.
 const DEMANDS: [(&str, &str); 3] = [
@@ -93,33 +15,8 @@ const DEMANDS: [(&str, &str); 3] = [
     ("ZOO_TLS_QUORUM_ENABLE", "sslQuorum"),
 ];
 
-const AUTH: &str = "ZOO_ENABLE_AUTH";
-const QUORUM_AUTH: &str = "ZOO_ENABLE_QUORUM_AUTH";
-const CLIENT_TLS: &str = "ZOO_TLS_CLIENT_ENABLE";
-/// The variable that permits a start without authentication, in the current image and in older ones.
-const ANYBODY: [&str; 2] = ["ALLOW_EMPTY_PASSWORD", "ALLOW_ANONYMOUS_LOGIN"];
-
-/// Variables that no table above names.
-const OTHERS: [&str; 5] = [AUTH, "ZOO_SERVER_ID", "ZOO_SERVERS", "ZOO_FIPS_MODE", "ZOO_LOG_LEVEL"];
-
-/// Begin of the variables that name a key of zoo.cfg, with `_` for each dot.
-const ANY_KEY: &str = "ZOO_CFG_";
-
-const DATA_DIR: &str = "/bitnami/zookeeper/data";
 /// The directory of the configuration.
 pub const CONF_DIR: &str = "/opt/bitnami/zookeeper/conf";
-
-/// Does the image read this variable?
-pub fn reads(name: &str) -> bool {
-    let name = name.strip_suffix("_FILE").filter(|name| !name.ends_with("STORE")).unwrap_or(name);
-    let in_table = |keys: &[Entry]| keys.iter().any(|(known, ..)| *known == name);
-    in_table(KEYS)
-        || PARTS.iter().any(|(switch, keys)| *switch == name || in_table(keys))
-        || SWITCHES.iter().any(|(switch, _)| *switch == name)
-        || ANYBODY.contains(&name)
-        || OTHERS.contains(&name)
-        || name.starts_with(ANY_KEY) && name != "ZOO_CFG_EXTRA"
-}
 
 /// Is a variable set that only this image knows, and that its containers usually have?
 pub fn is_meant(variables: &Variables) -> bool {
@@ -144,14 +41,6 @@ pub fn directories(variables: &Variables) -> (&str, Option<&str>) {
     (variables.get("ZOO_CFG_dataDir").unwrap_or(DATA_DIR), log_dir)
 }
 
-/// Returns the zoo.cfg that Bitnami's image generates from the variables of another container.
-/// Variables that name files are ignored.
-pub fn zoo_cfg(mut variables: BTreeMap<String, String>) -> Result<String, String> {
-    variables.retain(|name, _| !name.ends_with("_FILE"));
-    variables.insert(ANYBODY[0].to_owned(), "yes".to_owned());
-    Ok(layout(&Variables(variables))?.zoo_cfg)
-}
-
 /// The server that these variables describe.
 pub fn layout(variables: &Variables) -> Result<Layout, String> {
     let variables = &variables.with_files()?;
@@ -164,39 +53,7 @@ pub fn layout(variables: &Variables) -> Result<Layout, String> {
             ANYBODY[0], ANYBODY[1]
         ));
     }
-    // With TLS for clients, the image closes the plaintext port.
-    let is_closed = |key: &str| key == "clientPort" && is_on(CLIENT_TLS);
-    let mut zoo_cfg = line("dataDir", DATA_DIR);
-    let mut add = |keys: &[Entry]| {
-        for (name, key, default) in keys {
-            let value = variables.get(name).unwrap_or(default);
-            if !value.is_empty() && !is_closed(key) {
-                zoo_cfg.push_str(&line(key, value));
-            }
-        }
-    };
-    add(KEYS);
-    for (_, keys) in PARTS.iter().filter(|(name, _)| is_on(name)) {
-        add(keys);
-    }
-    for (name, key) in SWITCHES {
-        zoo_cfg.push_str(&line(key, if is_on(name) { "true" } else { "false" }));
-    }
-    if let Some(value) = fips_mode(variables) {
-        zoo_cfg.push_str(&line("fips-mode", value));
-    }
-    let servers = servers(variables.get("ZOO_SERVERS").unwrap_or_default())?;
-    if let [_, _, ..] = &servers[..] {
-        let port = variables.get("ZOO_PORT_NUMBER").unwrap_or("2181");
-        let clients = if is_on(CLIENT_TLS) { String::new() } else { format!(";{port}") };
-        for Server { id, address } in &servers {
-            zoo_cfg.push_str(&line(&format!("server.{id}"), &format!("{address}{clients}")));
-        }
-    }
-    // The last one of a key counts.
-    for (name, value) in variables.beginning_with(ANY_KEY) {
-        zoo_cfg.push_str(&line(&name.replace('_', "."), value));
-    }
+    let zoo_cfg = zoo_cfg(&variables.0)?;
     let config = Path::new(CONF_DIR).join("zoo.cfg");
     let closes_port = is_on(CLIENT_TLS) && !variables.has("ZOO_CFG_clientPort") && !config.exists();
     let warning = closes_port.then(|| {
@@ -224,15 +81,6 @@ pub fn layout(variables: &Variables) -> Result<Layout, String> {
     })
 }
 
-/// Members log in at each other with passwords by MD5, which this mode forbids: who asks for the one does not have
-/// the other.
-fn fips_mode(variables: &Variables) -> Option<&'static str> {
-    match variables.has("ZOO_FIPS_MODE") {
-        true => Some(if variables.is_on("ZOO_FIPS_MODE") { "true" } else { "false" }),
-        false => variables.is_on(QUORUM_AUTH).then_some("false"),
-    }
-}
-
 /// What counts also if somebody else wrote zoo.cfg.
 fn properties(variables: &Variables) -> Vec<String> {
     let level = variables.get("ZOO_LOG_LEVEL").unwrap_or("INFO");
@@ -248,38 +96,6 @@ fn properties(variables: &Variables) -> Vec<String> {
         words.push("-Dzookeeper.sessionRequireClientSASLAuth=true".to_owned());
     }
     words
-}
-
-struct Server {
-    id: u32,
-    /// As zoo.cfg has it, without the port for clients.
-    address: String,
-}
-
-/// Servers `host:2888:3888`, each with `::id` behind it or numbered from 1.
-fn servers(text: &str) -> Result<Vec<Server>, String> {
-    let words = list(text).enumerate();
-    let server = |(index, word): (usize, &str)| {
-        let (address, id) = match word.rsplit_once("::") {
-            Some((address, id)) => (address, id.parse().ok()),
-            None => (word, u32::try_from(index + 1).ok()),
-        };
-        let ports = address.split(':').skip(1).filter(|part| part.parse::<u16>().is_ok()).count();
-        id.filter(|_| ports == 2).map(|id| Server { id, address: address.to_owned() }).ok_or_else(
-            || {
-                format!(
-                    "ZOO_SERVERS: '{word}' is not a valid server. Use host:port:port or \
-                     host:port:port::id, as in zk-0:2888:3888::1"
-                )
-            },
-        )
-    };
-    words.map(server).collect()
-}
-
-/// The words of a list, whichever of the separators is between them.
-fn list(text: &str) -> impl Iterator<Item = &str> {
-    text.split([';', ',', ' ', '\t', '\n']).filter(|word| !word.is_empty())
 }
 
 /// The JAAS file, with the users of clients and of the members.
@@ -395,25 +211,6 @@ mod tests {
             ["-Dzookeeper.console.threshold=ERROR", "-Dzookeeper.electionPortBindRetry=0"]
         );
         assert!(found.jaas.is_none() && found.demands.is_empty());
-    }
-
-    #[test]
-    fn servers_are_separated_and_numbered_in_each_way_of_that_image() {
-        let lines = |text| {
-            let found = servers(text).unwrap();
-            found.iter().map(|s| format!("{}={}", s.id, s.address)).collect::<Vec<_>>().join(" ")
-        };
-        let plain = "1=a:2888:3888 2=b:2888:3888:observer";
-        for text in ["a:2888:3888,b:2888:3888:observer", "a:2888:3888; b:2888:3888:observer"] {
-            assert_eq!(lines(text), plain);
-        }
-        assert_eq!(
-            lines("a:2888:3888::9,b:2888:3888:observer::4"),
-            "9=a:2888:3888 4=b:2888:3888:observer"
-        );
-        for text in ["a", "a:2888", "a:2888:3888::x", "a:x:3888::1"] {
-            assert!(servers(text).is_err_and(|error| error.contains(text)), "{text}");
-        }
     }
 
     #[test]

@@ -32,14 +32,6 @@ use crate::script_env::ScriptEnv;
 
 const JAAS: &str = "zoo_jaas.conf";
 
-/// Variable, key of zoo.cfg, and what counts without the variable; empty: no line.
-pub(crate) type Entry = (&'static str, &'static str, &'static str);
-
-/// One line of zoo.cfg.
-pub(crate) fn line(key: &str, value: &str) -> String {
-    format!("{key}={}\n", properties::escape(value))
-}
-
 /// A server as another image would run it.
 #[derive(Debug, Default)]
 pub(crate) struct Layout {
@@ -521,7 +513,7 @@ mod tests {
     fn the_data_of_a_member_needs_members_or_a_configuration_that_the_user_wrote() {
         let dir = tempfile::tempdir().unwrap();
         let mut layout = layout(dir.path());
-        layout.zoo_cfg = line("dataDir", &layout.data_dir.display().to_string());
+        layout.zoo_cfg = properties::line("dataDir", &layout.data_dir.display().to_string());
         fs::create_dir_all(layout.data_dir.join("version-2")).unwrap();
         fs::write(layout.data_dir.join("version-2/currentEpoch"), "4").unwrap();
         let (text, code) = prepare(&layout).unwrap_err();

@@ -53,7 +53,7 @@ impl Kind {
     fn reads(self, name: &str) -> bool {
         match self {
             Kind::Own => false,
-            Kind::Bitnami => bitnami::reads(name),
+            Kind::Bitnami => oxkeeper_config::bitnami::reads(name),
             Kind::Official => official::reads(name),
             Kind::Confluent => confluent::reads(name),
             Kind::Pod => name == "ZK_ENSEMBLE" || options::variables().any(|own| own == name),
@@ -270,7 +270,7 @@ impl Container {
         let has_bitnamis_volume =
             place.kind == Kind::Bitnami && has_volume && !self.is_for_compose();
         let is_hinted = self.is_hinted(place.kind)
-            || has_bitnamis_volume && variables.names().any(bitnami::reads);
+            || has_bitnamis_volume && variables.names().any(oxkeeper_config::bitnami::reads);
         let existing = data_dir.ancestors().find(|dir| dir.exists());
         let fits = match self.is_for_compose() {
             // The answer must be the same before and after the switch from root to another user.

@@ -31,7 +31,6 @@ use crate::script_env::{self, ScriptEnv};
 use crate::supervise::Supervisor;
 use crate::{environment, server_process};
 
-pub use self::bitnami::{reads as bitnami_reads, zoo_cfg as bitnami_zoo_cfg};
 pub(crate) use self::confluent::CONF_DIR as CONFLUENT_CONF_DIR;
 pub(crate) use self::files::is_same_file;
 

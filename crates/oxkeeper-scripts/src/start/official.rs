@@ -3,10 +3,13 @@
 use std::fmt::Write;
 use std::path::PathBuf;
 
-use super::container::{Entry, Layout, Number, line};
+use oxkeeper_config::properties::line;
+
+use super::container::{Layout, Number};
 use super::variables::Variables;
 
-const KEYS: &[Entry] = &[
+/// A variable, its key in zoo.cfg, and its default. An empty value gives no line.
+const KEYS: &[(&str, &str, &str)] = &[
     ("ZOO_DATA_DIR", "dataDir", "/data"),
     ("ZOO_DATA_LOG_DIR", "dataLogDir", "/datalog"),
     ("ZOO_TICK_TIME", "tickTime", "2000"),

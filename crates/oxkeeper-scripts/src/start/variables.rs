@@ -41,16 +41,6 @@ impl Variables {
         self.0.keys().map(String::as_str)
     }
 
-    /// Returns the variables whose names have this prefix, each without the prefix.
-    pub fn beginning_with<'a>(
-        &'a self,
-        begin: &'a str,
-    ) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.0
-            .iter()
-            .filter_map(move |(name, value)| Some((name.strip_prefix(begin)?, value.as_str())))
-    }
-
     /// Returns a copy in which `NAME` has the contents of the file that `NAME_FILE` names.
     pub fn with_files(&self) -> Result<Variables, String> {
         let mut all = self.clone();

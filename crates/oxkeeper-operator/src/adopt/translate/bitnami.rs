@@ -1,7 +1,7 @@
 //! Translates a release of Bitnami's chart, which configures its servers with variables.
 
+use oxkeeper_config::bitnami::{reads, zoo_cfg};
 use oxkeeper_operator_core::api::StringMap;
-use oxkeeper_scripts::start::{bitnami_reads, bitnami_zoo_cfg};
 use serde_json::json;
 
 use super::{Draft, apache, settings};
@@ -33,7 +33,7 @@ pub fn translate(draft: &mut Draft<'_>) {
     if let Some((_, id)) = variables.get("ZOO_SERVERS").and_then(|list| list.split_once("::")) {
         draft.set(json!({"layout": {"myidOffset": id.trim().parse::<u32>().ok()}}));
     }
-    match bitnami_zoo_cfg(variables) {
+    match zoo_cfg(&variables) {
         Ok(zoo_cfg) => {
             let mut config = settings::parse(draft, &zoo_cfg);
             members(draft, &mut config);
@@ -60,7 +60,7 @@ fn variables(draft: &mut Draft<'_>) -> StringMap {
             _ if is_switch && is_on => draft.refuse(format!("{name}: {}", settings::UNSUPPORTED)),
             _ if name == "ZOO_ENABLE_AUTH" && is_on => require_logins(draft),
             _ if is_unused => {}
-            Some(value) if bitnami_reads(&name) && !name.ends_with("_FILE") => {
+            Some(value) if reads(&name) && !name.ends_with("_FILE") => {
                 kept.insert(name, value);
             }
             _ => settings::variable(draft, &name, value.as_deref()),
