@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`catalog`] | declares every setting with its default and its help text |
 //! | [`properties`] | parses and writes Java properties files |
+//! | [`bitnami`] | translates the variables of Bitnami's image into zoo.cfg |
 //! | [`compat`] | lists the differences between the releases that `oxkeeper.compat` can name |
 //! | [`java_logging`] | reads `logback.xml` and `log4j.properties` |
 //! | [`members_file`] | reads the file in which the Kubernetes operator records an ensemble |
@@ -31,6 +32,7 @@ use oxkeeper_proto::ensemble::HostPort;
 
 mod audit;
 mod backup;
+pub mod bitnami;
 pub mod catalog;
 mod clients;
 pub mod compat;

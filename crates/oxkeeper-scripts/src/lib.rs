@@ -19,9 +19,9 @@
 //! | `initialize` | `zkServer-initialize.sh` | |
 //! | `kafka` | `zookeeper-server-start.sh` | |
 //!
-//! The scripts pass settings to Java as `-D` flags. `sh` parses the shell files that hold them,
-//! `script_env` evaluates those files, and `flags` collects the result. Other commands use this
-//! through [`environment`], [`launch`] and [`migration`].
+//! The scripts pass settings to Java as `-D` flags. `script_env` runs or reads the environment
+//! files that hold them, and `flags` collects the result. Other commands use this through
+//! [`environment`], [`launch`] and [`migration`].
 //!
 //! Source: `docs/spec/kubernetes.md` 3 and 4, `docs/spec/operations.md` 6.
 //!
@@ -29,35 +29,26 @@
 
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
-// Only `links` calls the entry points of some scripts.
-#![cfg_attr(not(feature = "shell"), allow(dead_code))]
 
 pub mod control;
 pub mod environment;
 mod fatal;
 mod flags;
 pub mod gen_config;
-#[cfg(feature = "shell")]
 mod initialize;
-#[cfg(feature = "shell")]
 mod kafka;
 pub mod launch;
-#[cfg(feature = "shell")]
 pub mod links;
 pub mod metrics;
 pub mod migration;
 mod own_access;
-#[cfg(feature = "shell")]
 pub mod purge;
 mod query;
 pub mod ready;
 mod script;
 mod script_env;
 mod server_process;
-mod sh;
 pub mod start;
 mod supervise;
-#[cfg(feature = "shell")]
 pub mod toolkit;
-#[cfg(feature = "shell")]
 pub mod zkcli;

@@ -25,19 +25,12 @@ use super::{
     CONFIG, DATA_DIR, bitnami, command, compose, confluent, data, fallbacks, official, supervised,
 };
 use crate::control;
+use crate::environment::process_variables;
 use crate::fatal::fatal;
 use crate::flags::Launcher;
 use crate::script_env::ScriptEnv;
 
 const JAAS: &str = "zoo_jaas.conf";
-
-/// Variable, key of zoo.cfg, and what counts without the variable; empty: no line.
-pub(crate) type Entry = (&'static str, &'static str, &'static str);
-
-/// One line of zoo.cfg.
-pub(crate) fn line(key: &str, value: &str) -> String {
-    format!("{key}={}\n", properties::escape(value))
-}
 
 /// A server as another image would run it.
 #[derive(Debug, Default)]
@@ -328,7 +321,8 @@ fn prepare(layout: &Layout, variables: &Variables) -> Result<Command, (String, u
     let mut properties = layout.properties.clone();
     properties
         .extend(jaas.map(|path| format!("-Djava.security.auth.login.config={}", path.display())));
-    let env = ScriptEnv::of_process_with(layout.jvm_flags.clone().map(|flags| ("JVMFLAGS", flags)));
+    let of_file = layout.jvm_flags.clone().map(|flags| ("JVMFLAGS".to_owned(), flags));
+    let env = ScriptEnv::inheriting(process_variables().chain(of_file));
     command(kept, env, layout.launcher, &properties)
 }
 
@@ -519,7 +513,7 @@ mod tests {
     fn the_data_of_a_member_needs_members_or_a_configuration_that_the_user_wrote() {
         let dir = tempfile::tempdir().unwrap();
         let mut layout = layout(dir.path());
-        layout.zoo_cfg = line("dataDir", &layout.data_dir.display().to_string());
+        layout.zoo_cfg = properties::line("dataDir", &layout.data_dir.display().to_string());
         fs::create_dir_all(layout.data_dir.join("version-2")).unwrap();
         fs::write(layout.data_dir.join("version-2/currentEpoch"), "4").unwrap();
         let (text, code) = prepare(&layout).unwrap_err();
