@@ -47,5 +47,5 @@ jobs:
       - run: rustup toolchain install
       # These are the publishable crates. The server runs only on Linux.
       - run: >-
-          cargo build --locked -p oxkeeper-client -p oxkeeper-files -p oxkeeper-names
+          cargo build --locked -p oxkeeper-client -p oxkeeper-common -p oxkeeper-names
           -p oxkeeper-proto -p oxkeeper-security

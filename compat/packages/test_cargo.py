@@ -8,7 +8,7 @@ from compat.support.manual import blocks
 
 ROOT = pods.COMPAT.parent
 LIMIT_S = 3600
-PUBLISHED = ("oxkeeper-client", "oxkeeper-files", "oxkeeper-names", "oxkeeper-proto", "oxkeeper-security")
+PUBLISHED = ("oxkeeper-client", "oxkeeper-common", "oxkeeper-names", "oxkeeper-proto", "oxkeeper-security")
 #: The machine has no network, so it gets the dependencies as a directory.
 VENDORED = """[source.crates-io]
 replace-with = "vendored"

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use oxkeeper_api::reload::{Answer, Outcome, Request, pid_in_socket_name};
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use age::{DecryptError, Decryptor, Encryptor, pq, x25519};
 use oxkeeper_backup::StoreError;
+use oxkeeper_common::escape;
 use oxkeeper_config::BackupStoreConfig;
-use oxkeeper_files::escape;
 
 use crate::OpenError;
 

@@ -7,7 +7,7 @@
 use std::error::Error;
 use std::io::{self, ErrorKind};
 
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 
 /// The text before the HTTP status in the errors of `object_store`, whose type is private.
 const BEFORE_STATUS: &str = "Server returned non-2xx status code: ";

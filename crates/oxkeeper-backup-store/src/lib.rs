@@ -81,5 +81,5 @@ fn read_text(what: &str, path: &std::path::Path) -> Result<String, OpenError> {
             "cannot read the {what} {name}: {reason}. Check the path and its permissions"
         ))
     };
-    oxkeeper_files::text::read(path).map_err(|error| failed(&error))
+    oxkeeper_common::text::read(path).map_err(|error| failed(&error))
 }

@@ -1,8 +1,8 @@
 //! Replaces the module `encryption` in a build without that feature.
 
 use oxkeeper_backup::StoreError;
+use oxkeeper_common::escape;
 use oxkeeper_config::BackupStoreConfig;
-use oxkeeper_files::escape;
 
 use crate::OpenError;
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use oxkeeper_common::bounded;
 use oxkeeper_config::{BackupLocation, BackupStoreConfig};
-use oxkeeper_files::bounded;
 use oxkeeper_storage::{Dir, Disk};
 
 use crate::{OpenError, Remote, is_backup_folder};

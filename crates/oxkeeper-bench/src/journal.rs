@@ -11,7 +11,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, ServersArgs, output};
 use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode, Event, Reply, Settings};
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_host::units::parse_timeout;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};

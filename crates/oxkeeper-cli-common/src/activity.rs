@@ -8,8 +8,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget};
+use oxkeeper_common::escape;
 use oxkeeper_data_files::progress::{PositionListener, Progress};
-use oxkeeper_files::escape;
 use oxkeeper_host::units::size;
 
 use crate::errln;

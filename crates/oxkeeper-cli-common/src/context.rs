@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 
 use oxkeeper_client::Access;
-use oxkeeper_files::{bounded, text};
+use oxkeeper_common::{bounded, text};
 use serde::{Deserialize, Serialize};
 
 use crate::access::AccessArgs;
@@ -201,7 +201,11 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     if let Some(folder) = path.parent() {
         DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
     }
-    oxkeeper_files::replace(path, text.as_bytes(), oxkeeper_files::Access::OwnerOnly)
+    oxkeeper_common::files::replace(
+        path,
+        text.as_bytes(),
+        oxkeeper_common::files::Access::OwnerOnly,
+    )
 }
 
 /// Returns the saved context with this name.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io::ErrorKind;
 
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 
 /// The [`Failure::reason`] for a backup whose folder or bucket does not exist.
 pub const NO_LOCATION: &str = "no-location";

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Write};
 use std::sync::OnceLock;
 
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 
 use crate::Table;
 

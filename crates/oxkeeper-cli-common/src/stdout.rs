@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, StdoutLock, Write};
 use std::process;
 
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use serde::Serialize;
 
 /// Buffered standard output. A failed write ends the process: quietly after a closed pipe

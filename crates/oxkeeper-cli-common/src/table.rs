@@ -15,7 +15,7 @@ mod cell;
 #[cfg(test)]
 mod tests;
 
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use textwrap::core::display_width;
 
 use crate::terminal;

@@ -1,11 +1,23 @@
 //! Small parts that many of Oxkeeper's crates share. This crate depends on none of them.
 //!
-//! It is internal to Oxkeeper, and its API may change in any release.
+//! | module | job |
+//! |---|---|
+//! | [`bounded`] | limits how much of a file is read |
+//! | [`text`] | decodes text files |
+//! | [`files`] | replaces files atomically |
+//! | [`escape`] | makes untrusted text safe to print |
+//!
+//! It is published because `oxkeeper-client` needs it. It is internal to Oxkeeper, and its API may
+//! change in any release.
 
+pub mod bounded;
 mod error;
+pub mod escape;
+pub mod files;
 mod quoting;
 #[cfg(feature = "tasks")]
 mod tasks;
+pub mod text;
 
 pub use error::{Error, ErrorKind};
 pub use quoting::{quote, quote_literal, shell_word};

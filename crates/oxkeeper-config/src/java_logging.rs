@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use oxkeeper_files::text;
+use oxkeeper_common::text;
 use quick_xml::events::{BytesStart, Event};
 
 use crate::properties;

@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 
 use oxkeeper_api::rate::{Rate, Target};
 use oxkeeper_api::settings::KeeperSettings;
-use oxkeeper_files::{bounded, text};
+use oxkeeper_common::{bounded, text};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
 

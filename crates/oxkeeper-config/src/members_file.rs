@@ -72,7 +72,7 @@ impl MembersFile {
         if !metadata.is_file() || MAX_BYTES < metadata.len() {
             return Err("it is not a regular file of at most 1 MiB".into());
         }
-        let json: Value = serde_json::from_str(&oxkeeper_files::text::read(&self.path)?)?;
+        let json: Value = serde_json::from_str(&oxkeeper_common::text::read(&self.path)?)?;
         match json["format"].as_u64() {
             Some(FORMAT) => Ok(serde_json::from_value(json)?),
             Some(other) => {

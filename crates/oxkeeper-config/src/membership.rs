@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use oxkeeper_files::{bounded, text};
+use oxkeeper_common::{bounded, text};
 use oxkeeper_names as names;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{ConfigError, EnsembleConfig, HostPort, Role};

@@ -5,7 +5,7 @@
 //!
 //! Source: `docs/spec/operations.md` 1.1.
 
-use oxkeeper_files::text;
+use oxkeeper_common::text;
 
 /// One `key = value` of a file, without blanks around either.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@
 use std::fs;
 use std::path::Path;
 
-use oxkeeper_files::text;
+use oxkeeper_common::text;
 
 use super::catalog::{self, Kind};
 use super::properties::{self, ParseError, Property, Written};

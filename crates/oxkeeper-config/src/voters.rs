@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_proto::ServerId;
 
 /// Why the `voters` file cannot be used.

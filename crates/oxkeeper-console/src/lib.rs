@@ -71,7 +71,7 @@ impl App {
 
     /// Writes one line to the console's log. Control characters in it are escaped.
     fn log(&self, line: &str) {
-        (self.options.notify)(Notice::Log(&oxkeeper_files::escape::field(line)));
+        (self.options.notify)(Notice::Log(&oxkeeper_common::escape::field(line)));
     }
 }
 

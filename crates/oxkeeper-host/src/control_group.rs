@@ -5,7 +5,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 
 /// Version 1 shows "no limit" as a number near `i64::MAX`. No real limit is this large.
 const UNLIMITED: u64 = 1 << 62;

@@ -1,6 +1,6 @@
 //! Reads how much memory this process uses, and how much it may use.
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 
 use crate::{control_group, machine};
 

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::path::PathBuf;
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use procfs::process::{FDTarget, Process, Stat, all_processes};
 
 /// The place of a process among the others. An id outside this PID namespace is 0.

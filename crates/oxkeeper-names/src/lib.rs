@@ -12,7 +12,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_proto::ensemble::HostPort;
 use tokio::time::timeout;
 

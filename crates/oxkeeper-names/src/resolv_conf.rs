@@ -7,7 +7,7 @@ use std::{env, io};
 
 use hickory_proto::ProtoError;
 use hickory_proto::rr::{Label, Name};
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 
 use crate::literal;
 

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 
 /// Returns the domain, or an empty string outside a pod.
 pub fn detect() -> String {

@@ -16,8 +16,8 @@ use clap::Args;
 use oxkeeper_admin::four_letter;
 use oxkeeper_cli_common::{Failure, errln, out, outln};
 use oxkeeper_client::{Access, HostPort};
+use oxkeeper_common::bounded;
 use oxkeeper_config::properties::{self, Property};
-use oxkeeper_files::bounded;
 use rustix::process::Pid;
 
 use self::pid_file::{is_server, read_pid, terminate, write_pid};

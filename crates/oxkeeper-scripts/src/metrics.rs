@@ -7,7 +7,7 @@ use oxkeeper_admin::answers::HIDDEN_PATHS;
 use oxkeeper_admin::four_letter;
 use oxkeeper_cli_common::{Failure, OutputArgs, ServersArgs, block_on, errln, outln, output};
 use oxkeeper_client::{Access, HostPort, diagnostics};
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_host::units::parse_timeout;
 use serde_json::{Map, Number, Value, json};
 use tokio::time::timeout;

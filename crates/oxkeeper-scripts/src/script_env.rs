@@ -14,7 +14,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 
 use self::literal::{Statement, Syntax};
 use crate::start::is_same_file;
@@ -251,10 +251,10 @@ fn read_unit_environment(file: &Path, env: &mut ScriptEnv) -> Result<(), Finding
 
 /// Reads an environment file or a JVM argument file in any of the forms in which editors save it.
 ///
-/// In a line that is not UTF-8, every character outside ASCII becomes U+FFFD. That does no harm in
-/// a comment, and a setting with this character stops the start.
+/// Bytes that are not UTF-8 become U+FFFD. That does no harm in a comment, and a setting with this
+/// character stops the start.
 pub fn read_text(path: &Path) -> io::Result<String> {
-    Ok(oxkeeper_files::text::decode(&read_bytes(path)?, |_| true)?)
+    Ok(oxkeeper_common::text::decode(&read_bytes(path)?, |_| true)?)
 }
 
 fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {

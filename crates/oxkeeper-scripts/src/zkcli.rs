@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use oxkeeper_cli_common::{context, errln, out, outln};
 use oxkeeper_client::{Access, AccessError, LoginError};
+use oxkeeper_common::bounded;
 use oxkeeper_config::properties;
-use oxkeeper_files::bounded;
 use oxkeeper_shell::{Settings, plain};
 
 use crate::environment;

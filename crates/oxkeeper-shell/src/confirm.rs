@@ -4,7 +4,7 @@ use std::fs::OpenOptions;
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 
-use oxkeeper_files::{bounded, escape};
+use oxkeeper_common::{bounded, escape};
 use tokio::net::unix::pipe::Receiver;
 
 /// Returns whether standard input is a terminal, where somebody can answer.

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use oxkeeper_cli_common::{Failure, errln, outln};
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use reedline::ExternalPrinter;
 use tokio::runtime::{Builder, Runtime};
 

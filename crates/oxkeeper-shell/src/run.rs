@@ -14,7 +14,7 @@ use base64::prelude::BASE64_STANDARD_NO_PAD;
 use oxkeeper_client::{
     ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Reply, Stat, WatchKind,
 };
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_live_tree::path::parent;
 use oxkeeper_live_tree::request::is_lost;
 use oxkeeper_proto::ensemble::EnsembleConfig;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use oxkeeper_client::{Client, ErrorCode, Event, Stat, State, WatchKind};
-use oxkeeper_files::{bounded, escape};
+use oxkeeper_common::{bounded, escape};
 use oxkeeper_live_tree::bulk::Subtree;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;

@@ -17,9 +17,9 @@ use oxkeeper_admin::status::Overview;
 use oxkeeper_admin::{join_all, local_process};
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, block_on, errln, out, outln, output};
 use oxkeeper_client::Target;
+use oxkeeper_common::bounded;
 use oxkeeper_config::properties::{self, Property};
 use oxkeeper_config::{Invocation, ServerConfig};
-use oxkeeper_files::bounded;
 use oxkeeper_host::units::parse_timeout;
 use oxkeeper_scripts::environment;
 

@@ -7,8 +7,8 @@ use clap::{Args, Subcommand};
 use oxkeeper_cli_common::time::iso;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Failure, OutputArgs, block_on, errln, outln, output};
+use oxkeeper_common::bounded;
 use oxkeeper_console::{Console, Error, Notice, Options, Role, SignIn, Tls, user_line};
-use oxkeeper_files::bounded;
 use oxkeeper_security::secret::Secret;
 use serde_json::json;
 
@@ -189,7 +189,7 @@ fn print_json(url: &str, link: Option<&str>) {
 }
 
 fn read_secret_file(file: &Path) -> Result<Secret, Failure> {
-    let text = oxkeeper_files::text::read(file);
+    let text = oxkeeper_common::text::read(file);
     let text =
         text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", file.display())))?;
     Ok(Secret::new(text.trim()))

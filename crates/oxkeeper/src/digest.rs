@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use clap::Args;
 use oxkeeper_cli_common::{Failure, OutputArgs, errln, outln, output};
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use serde_json::json;
 
 const AFTER_HELP: &str = "\

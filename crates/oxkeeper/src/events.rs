@@ -11,7 +11,7 @@ use oxkeeper_admin::now_ms;
 use oxkeeper_cli_common::point_in_time::Time;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Table, block_on, output, terminal, time};
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_host::units::parse_timeout;
 
 use crate::ask::AskArgs;

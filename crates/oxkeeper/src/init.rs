@@ -18,7 +18,7 @@ use clap::Args;
 use oxkeeper_admin::check::settings;
 use oxkeeper_admin::{Finding, Level};
 use oxkeeper_cli_common::{Failure, OutputArgs, errln, output};
-use oxkeeper_files::Access;
+use oxkeeper_common::files::Access;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::ServerId;
 use serde_json::{Value, json};
@@ -175,7 +175,7 @@ fn check_draft(plan: &Plan, text: &[u8], id: ServerId) -> Result<Vec<Finding>, F
         let dir = tempfile::tempdir()?;
         let jaas = plan.jaas.as_deref().map(|jaas| (JAAS_FILE, jaas));
         for (name, content) in [("zoo.cfg", text)].into_iter().chain(jaas) {
-            oxkeeper_files::replace(&dir.path().join(name), content, Access::OwnerOnly)?;
+            oxkeeper_common::files::replace(&dir.path().join(name), content, Access::OwnerOnly)?;
         }
         Ok(dir)
     };

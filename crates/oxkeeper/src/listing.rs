@@ -9,7 +9,7 @@ use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::peers::Peers;
 use oxkeeper_cli_common::{Failure, OutputArgs, output, terminal};
 use oxkeeper_client::{Client, ConnectString, Error, ErrorCode, Settings};
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_live_tree::path::without_trailing_slash;
 use tokio::time::timeout;
 

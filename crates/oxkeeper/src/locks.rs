@@ -10,7 +10,7 @@ use oxkeeper_admin::now_ms;
 use oxkeeper_admin::sessions::{Clients, Selection};
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Table, block_on, output, terminal};
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_host::units::{duration, plain_count};
 use oxkeeper_live_tree::paced::Limits;
 use oxkeeper_live_tree::path::graft;

@@ -7,7 +7,7 @@ use clap::Args;
 use oxkeeper_admin::sizes::{self, ChildSize, Sizes};
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Table, block_on, output, terminal};
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_host::units::{parse_timeout, plain_count};
 use oxkeeper_live_tree::paced::{self, Limits};
 use oxkeeper_live_tree::path::{graft, join};

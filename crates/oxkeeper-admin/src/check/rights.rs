@@ -5,8 +5,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io, thread};
 
+use oxkeeper_common::bounded;
 use oxkeeper_config::ServerConfig;
-use oxkeeper_files::bounded;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use rustix::process::geteuid;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use oxkeeper_common::bounded;
 use oxkeeper_config::{
     Invocation, Level as Loudness, LoadError, Loaded, Place, ServerConfig, Warning, WarningKind,
     properties, read_my_id,
 };
-use oxkeeper_files::bounded;
 use oxkeeper_proto::ServerId;
 
 use super::rights;

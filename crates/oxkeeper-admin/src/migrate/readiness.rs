@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use oxkeeper_common::bounded;
 use oxkeeper_config::ServerConfig;
 use oxkeeper_config::properties::{self, Property};
-use oxkeeper_files::bounded;
 use oxkeeper_host::units::{plain_count, size};
 
 use super::versions;

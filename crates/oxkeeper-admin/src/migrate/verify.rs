@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use oxkeeper_client::{Client, ConnectString, Settings};
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::compare::{self, Compared, Depth, Hasher, Side};
 use oxkeeper_proto::Zxid;

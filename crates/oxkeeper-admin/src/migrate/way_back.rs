@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use oxkeeper_common::bounded;
 use oxkeeper_config::properties::{self, Property};
-use oxkeeper_files::bounded;
 
 use super::versions::numbers;
 use crate::Finding;

@@ -79,12 +79,12 @@ impl DataCopy {
                 copy_into(&file, temporary.path())?;
             }
         }
-        oxkeeper_files::sync_directory(&inner)?;
-        oxkeeper_files::sync_directory(temporary.path())?;
+        oxkeeper_common::files::sync_directory(&inner)?;
+        oxkeeper_common::files::sync_directory(temporary.path())?;
         verify(config, history, temporary.path()).map_err(io::Error::other)?;
         fs::rename(temporary.path(), &self.path)?;
         let _ = temporary.keep();
-        oxkeeper_files::sync_directory(parent)
+        oxkeeper_common::files::sync_directory(parent)
     }
 }
 

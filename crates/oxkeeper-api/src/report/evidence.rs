@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper_files::escape::field;
+use oxkeeper_common::escape::field;
 use oxkeeper_proto::ServerId;
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use oxkeeper_backup::Error;
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 
 /// The time between two warnings about a failure that lasts.
 const REPEAT: Duration = Duration::from_secs(600);

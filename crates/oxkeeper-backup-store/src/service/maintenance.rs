@@ -12,8 +12,8 @@ use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::upload::{Role, Status};
 use oxkeeper_backup::verify::{self, Method};
 use oxkeeper_backup::{Catalog, Error, Manifest, Store, StoreError, retention};
+use oxkeeper_common::escape;
 use oxkeeper_config::BackupLocation;
-use oxkeeper_files::escape;
 use pollster::block_on;
 
 use super::failure_log::FailureLog;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 
 use super::{Phase, Shared};
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use std::{env, io};
 
 use oxkeeper_client::{Client, Election, Lock, LockError, Naming, Settings, State};
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::{sleep, timeout};
 

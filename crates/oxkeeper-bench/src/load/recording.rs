@@ -10,7 +10,7 @@ use std::time::Duration;
 use oxkeeper_admin::admin_server::{Admin, AdminAddress};
 use oxkeeper_cli_common::{Failure, errln};
 use oxkeeper_client::{Access, ConnectString};
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_proto::recording::{Changes, HEAD, Recorded, rewrite};
 use oxkeeper_proto::{Decode, OpCode};
 

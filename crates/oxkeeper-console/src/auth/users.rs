@@ -51,7 +51,7 @@ impl Users {
     /// Reads the file. An error names the file and the line, but never quotes it.
     pub fn read(file: &Path) -> Result<Users, String> {
         let name = file.display();
-        let text = oxkeeper_files::text::read(file);
+        let text = oxkeeper_common::text::read(file);
         let text = text.map_err(|error| format!("cannot read the user file {name}: {error}"))?;
         Users::parse(&text).map_err(|(line, error)| format!("{name}, line {line}: {error}"))
     }

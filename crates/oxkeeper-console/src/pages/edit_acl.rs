@@ -1,7 +1,7 @@
 //! Edits an ACL in two steps: a review of the difference, and the write.
 
 use oxkeeper_client::{Acl, Error, ErrorCode, perms};
-use oxkeeper_files::escape::is_unsafe;
+use oxkeeper_common::escape::is_unsafe;
 use oxkeeper_live_tree::acl::{entry_text, parse_typed};
 use oxkeeper_proto::lockdown::has_marker;
 

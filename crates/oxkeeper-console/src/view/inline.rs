@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use url::form_urlencoded::byte_serialize;
 
 /// Visible text. It displays control and bidirectional characters as escapes such as `\u{202e}`.

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use hyper::StatusCode;
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 
 use super::form::Input;
 use super::format::{duration, now_ms, sentence};

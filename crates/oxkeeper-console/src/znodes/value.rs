@@ -6,7 +6,7 @@ use std::io::Read;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::read::MultiGzDecoder;
-use oxkeeper_files::escape::is_unsafe;
+use oxkeeper_common::escape::is_unsafe;
 use serde::de::IgnoredAny;
 
 /// Maximum size of decompressed data, in bytes.

@@ -1,7 +1,7 @@
 //! Whatever clients have chosen stays text on every page, and in downloads.
 
 use oxkeeper_client::{Acl, CreateMode, perms};
-use oxkeeper_files::escape::is_unsafe;
+use oxkeeper_common::escape::is_unsafe;
 
 use crate::browser::{Response, at, encoded};
 use crate::site::{World, client_as, page_of, routes, writable};

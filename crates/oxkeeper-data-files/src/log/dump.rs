@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::path::Path;
 
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_host::units::count;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn};
 use oxkeeper_storage::error::LogProblem;

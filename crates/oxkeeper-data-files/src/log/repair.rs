@@ -143,7 +143,7 @@ fn save(
     let log = LogFile::new(TrackedFile::open(path, progress)?, false, DEFAULT_RECORD_LIMIT)?;
     let file = OpenOptions::new().write(true).create_new(true).open(target).map_err(failed)?;
     // The server must be able to write the new file, even if root has run this command.
-    let access = path.metadata().and_then(|old| oxkeeper_files::copy_access(&old, &file));
+    let access = path.metadata().and_then(|old| oxkeeper_common::files::copy_access(&old, &file));
     let saved = access.map_err(failed).and_then(|()| copy(log, file, target, accept_damaged));
     if saved.is_err() {
         // A partial copy would pass for a repaired log, and lose more than the damage does.

@@ -3,8 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use oxkeeper_files::bounded;
-use oxkeeper_files::sync_directory;
+use oxkeeper_common::files::sync_directory;
 use oxkeeper_proto::Acl;
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use oxkeeper_storage::acknowledged::ACKNOWLEDGED;
@@ -14,7 +13,7 @@ use oxkeeper_storage::{MAX_RECORD_BYTES, ReadOnlyDisk, names, read_snapshot};
 
 use super::target::{Target, entries};
 use crate::scratch::VERSION;
-use oxkeeper_common::Error;
+use oxkeeper_common::{Error, bounded};
 
 impl Target {
     /// Empties both `version-2` directories if they hold only the files of a first start: no log,

@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::{Path, PathBuf};
 
-use oxkeeper_files::sync_directory;
+use oxkeeper_common::files::sync_directory;
 use oxkeeper_state::State;
 use oxkeeper_storage::names;
 use rustix::fs::{FlockOperation, flock};

@@ -239,7 +239,7 @@ pub(super) fn entries(directory: &Path) -> Result<Vec<String>, Error> {
 
 fn listed(names: &[String]) -> String {
     const SHOWN: usize = 4;
-    let first = names.iter().take(SHOWN).map(|name| oxkeeper_files::escape::field(name));
+    let first = names.iter().take(SHOWN).map(|name| oxkeeper_common::escape::field(name));
     let first = first.collect::<Vec<_>>().join(", ");
     match names.len().saturating_sub(SHOWN) {
         0 => first,

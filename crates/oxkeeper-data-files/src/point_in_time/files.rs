@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_proto::{Decode, Zxid};
 use oxkeeper_storage::log_file::{LogFile, Step};

@@ -4,7 +4,7 @@
 use std::fmt::Arguments;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 
 use super::tree::{Id, Tree};
 use super::{Damage, Input};

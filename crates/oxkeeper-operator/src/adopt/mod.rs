@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use oxkeeper_cli_common::{Failure, OutputArgs, outln, output};
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use serde_json::{Map, Value};
 
 use self::installation::Installation;

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_host::process;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -33,8 +33,8 @@ pub fn write_pid(file: &Path, pid: u32) -> std::io::Result<()> {
     }
     fs::write(file, pid.to_string()).or_else(|error| {
         // The file of an earlier user can only be replaced.
-        let access = oxkeeper_files::Access::Keep(0o666);
-        oxkeeper_files::replace(file, pid.to_string().as_bytes(), access).map_err(|_| error)
+        let access = oxkeeper_common::files::Access::Keep(0o666);
+        oxkeeper_common::files::replace(file, pid.to_string().as_bytes(), access).map_err(|_| error)
     })
 }
 

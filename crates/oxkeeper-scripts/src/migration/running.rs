@@ -8,8 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_admin::Finding;
+use oxkeeper_common::bounded;
 use oxkeeper_config::properties::Property;
-use oxkeeper_files::bounded;
 
 use super::flags::{OF, lost_restrictions};
 use crate::flags::{Flag, Flags, Launcher, java, listed, property, settings};

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use oxkeeper_admin::text::quote_literal;
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use rustix::fs::{MemfdFlags, Mode, memfd_create};
 use rustix::process::{Resource, Rlimit, geteuid, getrlimit, setrlimit, umask};
 

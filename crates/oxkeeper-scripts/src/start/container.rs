@@ -11,8 +11,8 @@ use std::process::{Command, ExitCode};
 use std::{fs, io};
 
 use oxkeeper_cli_common::{errln, output};
+use oxkeeper_common::bounded;
 use oxkeeper_config::properties::{self, Property};
-use oxkeeper_files::bounded;
 use oxkeeper_security::secret::is_secret;
 use rustix::fs::{Access, Mode, access};
 use rustix::process::{geteuid, umask};

@@ -10,9 +10,9 @@ use std::time::SystemTime;
 use std::{fs, io};
 
 use oxkeeper_backup::restore::EPOCH_MARGIN;
+use oxkeeper_common::bounded;
 use oxkeeper_config::properties::Property;
 use oxkeeper_config::read_my_id;
-use oxkeeper_files::bounded;
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use oxkeeper_proto::{Acl, Epoch};
 use oxkeeper_storage::ReadOnlyDisk;

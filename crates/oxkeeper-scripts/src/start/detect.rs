@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use rustix::fs::{Access, access};
 
 use super::variables::Variables;

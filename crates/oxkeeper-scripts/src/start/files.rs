@@ -10,8 +10,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use oxkeeper_admin::text::quote_literal;
+use oxkeeper_common::bounded;
 use oxkeeper_config::properties::escape;
-use oxkeeper_files::bounded;
 use rustix::fs::MemfdFlags;
 use rustix::process::geteuid;
 
@@ -298,7 +298,11 @@ pub fn write(path: &Path, text: &str) -> io::Result<()> {
     if path.is_file() && bounded::read(path).is_ok_and(|found| found == text.as_bytes()) {
         return Ok(());
     }
-    oxkeeper_files::replace(path, text.as_bytes(), oxkeeper_files::Access::Keep(0o666))
+    oxkeeper_common::files::replace(
+        path,
+        text.as_bytes(),
+        oxkeeper_common::files::Access::Keep(0o666),
+    )
 }
 
 /// Makes a directory for this user alone; one that is there must be such a directory.

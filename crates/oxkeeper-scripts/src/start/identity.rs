@@ -2,8 +2,8 @@
 //!
 //! Source: `docs/spec/kubernetes.md` 1, 4.1.
 
+use oxkeeper_common::bounded;
 use oxkeeper_config::properties::Property;
-use oxkeeper_files::bounded;
 
 /// The host that a server runs on.
 #[derive(Clone, Debug, PartialEq, Eq)]

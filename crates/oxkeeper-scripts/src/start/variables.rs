@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper_files::{bounded, text};
+use oxkeeper_common::{bounded, text};
 
 /// Variables outside `ZOO_…` whose value Bitnami's image also reads from a file.
 const WITH_FILE: [&str; 3] = ["JVMFLAGS", "ALLOW_ANONYMOUS_LOGIN", "ALLOW_EMPTY_PASSWORD"];

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use oxkeeper_cli_common::{Out, errln};
+use oxkeeper_common::bounded;
 use oxkeeper_data_files::java::compare;
 use oxkeeper_data_files::snapshot::tree::{Id, Sum, Tree};
-use oxkeeper_files::bounded;
 
 use super::options::{Known, parse};
 use super::{End, load};

@@ -8,10 +8,10 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use oxkeeper_cli_common::{Out, ProgressBar, errln, outln, output, time};
+use oxkeeper_common::bounded;
 use oxkeeper_config::decode_long;
 use oxkeeper_data_files::java::op_name;
 use oxkeeper_data_files::progress::TrackedFile;
-use oxkeeper_files::bounded;
 use oxkeeper_proto::jute::{Reader, decode_utf8};
 use oxkeeper_proto::txn::{CreateMode, Payload, Txn};
 use oxkeeper_proto::{Acl, DecodeError, Zxid};

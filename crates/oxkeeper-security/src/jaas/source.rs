@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use oxkeeper_files::text;
+use oxkeeper_common::text;
 
 /// Returns the file that `setting`, a value of `java.security.auth.login.config`, names.
 ///

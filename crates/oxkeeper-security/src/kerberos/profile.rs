@@ -6,8 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use oxkeeper_files::bounded;
-use oxkeeper_files::text;
+use oxkeeper_common::{bounded, text};
 
 /// The result of reading a `krb5.conf`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 
 use super::TlsError;
 use super::settings::{Password, StoreFile, TlsSettings};
@@ -74,7 +74,7 @@ fn with_password_file<T>(
 ) -> Result<T, StoreError> {
     let text = String::from_utf8_lossy(content);
     let literal = text.strip_suffix('\n').unwrap_or(&text);
-    open(literal).or_else(|error| match oxkeeper_files::text::secret(content) {
+    open(literal).or_else(|error| match oxkeeper_common::text::secret(content) {
         Ok(decoded) if decoded != literal => open(&decoded),
         Err(cause) if error == StoreError::Password => {
             Err(StoreError::PasswordFile(cause.to_string()))

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use serde_json::{Map, Value};
 use tracing::Level;
 

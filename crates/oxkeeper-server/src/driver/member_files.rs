@@ -14,8 +14,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use oxkeeper_files::Access;
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
+use oxkeeper_common::files::Access;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
 use oxkeeper_zab::Membership;
@@ -144,7 +144,7 @@ fn absolute(path: &Path) -> io::Result<PathBuf> {
 
 /// Removes the regular file that `path` leads to. A symbolic link stays for the next write.
 fn remove(path: &Path) -> io::Result<()> {
-    oxkeeper_files::regular_target(path)?.map_or(Ok(()), fs::remove_file)
+    oxkeeper_common::files::regular_target(path)?.map_or(Ok(()), fs::remove_file)
 }
 
 /// Replaces a file atomically and durably, keeping its mode, its owner and any link to it.
@@ -153,7 +153,7 @@ pub(crate) fn replace(path: PathBuf, text: &[u8]) -> Written {
 }
 
 fn replace_with(path: PathBuf, text: &[u8], access: Access<'_>) -> Written {
-    oxkeeper_files::replace(&path, text, access).map_err(|error| (path, error))
+    oxkeeper_common::files::replace(&path, text, access).map_err(|error| (path, error))
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ impl Failure {
 fn plain(text: &str) -> String {
     let replace = |c: char| match c {
         '"' => '\'',
-        _ if c == '\\' || c.is_control() || oxkeeper_files::escape::is_unsafe(c) => '?',
+        _ if c == '\\' || c.is_control() || oxkeeper_common::escape::is_unsafe(c) => '?',
         _ => c,
     };
     text.chars().take(MAX_CHARS).map(replace).collect()

@@ -4,7 +4,7 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
 
 use oxkeeper_client::{Acl, Stat};
-use oxkeeper_files::{Access, Output};
+use oxkeeper_common::files::{Access, Output};
 use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::acl::{hides_digest, or_open};
 use oxkeeper_live_tree::bulk::import::Znode;

@@ -27,8 +27,8 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use oxkeeper_client::Acl;
+use oxkeeper_common::{bounded, text};
 use oxkeeper_data_files::snapshot::{EXPORT_VERSION, ExportedZnode, ZnodeKind};
-use oxkeeper_files::{bounded, text};
 use oxkeeper_live_tree::bulk::import::Znode;
 use oxkeeper_live_tree::path::is_system;
 use oxkeeper_proto::jute::{put_bool, put_buffer, put_long, put_string, put_vec};
@@ -184,7 +184,7 @@ impl<W: Write> Writer<W> {
 }
 
 fn put_line(out: &mut impl Write, line: &impl Serialize) -> io::Result<()> {
-    out.write_all(oxkeeper_files::escape::json(&serde_json::to_string(line)?).as_bytes())?;
+    out.write_all(oxkeeper_common::escape::json(&serde_json::to_string(line)?).as_bytes())?;
     out.write_all(b"\n")
 }
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use oxkeeper_client::Client;
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_live_tree::path;
 use reedline::{Completer, CompletionResult, Span, Suggestion};
 use tokio::runtime::Handle;

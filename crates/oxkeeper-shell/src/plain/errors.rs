@@ -2,7 +2,7 @@
 
 use oxkeeper_cli_common::{Failure, servers};
 use oxkeeper_client::{Error, ErrorCode};
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_live_tree::path::parent;
 
 use crate::command::{self, Misuse, Spec};

@@ -3,7 +3,7 @@
 use oxkeeper_cli_common::Failure;
 use oxkeeper_cli_common::time::iso;
 use oxkeeper_client::{Error, EventKind, Stat};
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_live_tree::quota::Track;
 use serde_json::{Value, json};
 

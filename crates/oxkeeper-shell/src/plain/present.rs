@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use nu_ansi_term::Color;
 use oxkeeper_cli_common::{Activity, Table, errln, terminal};
 use oxkeeper_client::{Event, Stat, State};
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_live_tree::quota::Track;
 use serde_json::{Value, json};
 

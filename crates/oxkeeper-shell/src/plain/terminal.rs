@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use nu_ansi_term::{Color, Style};
 use oxkeeper_client::{ConnectString, State};
-use oxkeeper_files::{bounded, escape};
+use oxkeeper_common::{bounded, escape};
 use reedline::{
     ColumnarMenu, Emacs, ExternalPrinter, FileBackedHistory, Highlighter, History, HistoryItem,
     KeyCode, KeyModifiers, MenuBuilder, Prompt, PromptEditMode, PromptHistorySearch, Reedline,

@@ -63,7 +63,7 @@ impl Run<'_> {
 
 /// The members that a configuration file names.
 fn members_of(file: &str) -> Result<String, Fail> {
-    let text = oxkeeper_files::text::read(file).map_err(|error| {
+    let text = oxkeeper_common::text::read(file).map_err(|error| {
         let original = match error.kind() {
             ErrorKind::NotFound => {
                 format!("Error processing {file}{file} (No such file or directory)")

@@ -77,7 +77,7 @@ pub fn compared(digests: u64, znode_count: bool) -> String {
 pub fn fields(fields: &[(&str, String)]) -> String {
     let width = fields.iter().map(|(label, _)| label.len() + 1).max().unwrap_or(0);
     let line = |(label, value): &(&str, String)| {
-        format!("  {:width$}  {}\n", format!("{label}:"), oxkeeper_files::escape::field(value))
+        format!("  {:width$}  {}\n", format!("{label}:"), oxkeeper_common::escape::field(value))
     };
     terminal::fit(&fields.iter().map(line).collect::<String>())
 }

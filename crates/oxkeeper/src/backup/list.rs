@@ -5,10 +5,10 @@ use oxkeeper_cli_common::time::iso;
 use oxkeeper_cli_common::{
     Activity, OutputArgs, Table, Verdict, errln, out, outln, output, terminal,
 };
+use oxkeeper_common::escape;
 use oxkeeper_data_files::backups::summary::{
     Chain, Gap, Range, Summary, Timeline, Unreadable, summarize,
 };
-use oxkeeper_files::escape;
 use oxkeeper_host::units::size;
 use serde::Serialize;
 

@@ -8,8 +8,8 @@ use oxkeeper_backup::policy::{self, Policy};
 use oxkeeper_cli_common::{
     Activity, Failure, OutputArgs, Verdict, block_on, out, output, terminal,
 };
+use oxkeeper_common::escape;
 use oxkeeper_data_files::backups::summary::summarize;
-use oxkeeper_files::escape;
 use serde::Serialize;
 
 use crate::ask::AskArgs;

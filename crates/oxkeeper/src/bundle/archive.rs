@@ -71,7 +71,7 @@ impl Bundle {
             file.seek(SeekFrom::Start(skipped))?;
             let mut bytes = Vec::new();
             file.take(LONGEST as u64).read_to_end(&mut bytes)?;
-            let decoded = oxkeeper_files::text::decode(&bytes, |_| true);
+            let decoded = oxkeeper_common::text::decode(&bytes, |_| true);
             let text = decoded.unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
             io::Result::Ok((skipped, text))
         };

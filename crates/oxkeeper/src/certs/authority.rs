@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use oxkeeper_cli_common::Failure;
-use oxkeeper_files::Access;
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
+use oxkeeper_common::files::Access;
 use oxkeeper_security::certificate::Certificate;
 use oxkeeper_security::store::{self, StoreKind};
 use rcgen::{
@@ -286,5 +286,5 @@ pub(super) fn put(path: &Path, text: &str, reader: Reader, overwrite: bool) -> R
     if !overwrite {
         return create(path).map_err(cannot);
     }
-    oxkeeper_files::replace(path, text.as_bytes(), access).map_err(cannot)
+    oxkeeper_common::files::replace(path, text.as_bytes(), access).map_err(cannot)
 }

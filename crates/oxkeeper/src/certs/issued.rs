@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_cli_common::Failure;
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use rcgen::SerialNumber;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;

@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_cli_common::Failure;
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use rcgen::{RevokedCertParams, SerialNumber};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};

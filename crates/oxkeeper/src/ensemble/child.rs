@@ -6,7 +6,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 use oxkeeper_cli_common::Failure;
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::layout::Member;

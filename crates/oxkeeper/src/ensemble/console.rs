@@ -9,8 +9,8 @@ use oxkeeper_admin::admin_server::{Admin, AdminAddress};
 use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_cli_common::{Failure, OutputArgs};
 use oxkeeper_client::{Access, ConnectString, HostPort};
+use oxkeeper_common::files::Access as FileAccess;
 use oxkeeper_console::{Console, Notice, Options};
-use oxkeeper_files::Access as FileAccess;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -36,20 +36,20 @@ impl SuperUser {
     /// digest scheme, whose super user must then stay as it is.
     pub fn keep(dir: &Path, members: &[Member]) -> Result<Option<SuperUser>, Failure> {
         let configs =
-            members.iter().filter_map(|it| oxkeeper_files::text::read_lossy(it.config()).ok());
+            members.iter().filter_map(|it| oxkeeper_common::text::read_lossy(it.config()).ok());
         let variables = std::env::vars_os().map(|(_, value)| value.to_string_lossy().into_owned());
         if configs.chain(variables).any(|text| text.contains(DIGEST_SETTINGS)) {
             return Ok(None);
         }
         let file = dir.join("super.auth");
-        let kept = oxkeeper_files::text::read(&file).ok();
+        let kept = oxkeeper_common::text::read(&file).ok();
         if let Some(credentials) =
             kept.as_deref().and_then(|text| text.trim().strip_prefix("digest:"))
         {
             return Ok(Some(SuperUser { credentials: credentials.to_owned(), file }));
         }
         let credentials = format!("super:{}", oxkeeper_console::random_token());
-        oxkeeper_files::replace(
+        oxkeeper_common::files::replace(
             &file,
             format!("digest:{credentials}\n").as_bytes(),
             FileAccess::OwnerOnly,
@@ -130,7 +130,7 @@ pub async fn start(
 /// Returns the backup that the user has added to a member's `zoo.cfg`, if any.
 fn backup_of(member: &Member) -> Option<oxkeeper_backup_store::Opener> {
     let config = member.config();
-    oxkeeper_files::text::read_lossy(&config)
+    oxkeeper_common::text::read_lossy(&config)
         .ok()
         .filter(|text| text.contains("oxkeeper.backup.url"))?;
     let flags =

@@ -16,7 +16,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_cli_common::Failure;
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use super::certificates::Certificates;
@@ -264,7 +264,7 @@ pub fn write(members: &[Member], certificates: Option<&Certificates>) -> Result<
                 .map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display())))
         };
         if member.config().exists() {
-            let text = oxkeeper_files::text::read(member.config()).map_err(|error| {
+            let text = oxkeeper_common::text::read(member.config()).map_err(|error| {
                 Failure::new(format!("cannot read {}: {error}", member.config().display()))
             })?;
             let with_ports = with_ports(&text, member);

@@ -18,8 +18,8 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 
 use oxkeeper_cli_common::Failure;
+use oxkeeper_common::bounded;
 use oxkeeper_config::read_my_id;
-use oxkeeper_files::bounded;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use oxkeeper_admin::Level;
 use oxkeeper_cli_common::{Failure, errln, output, terminal};
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_security::certificate::Certificate;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;

@@ -9,9 +9,9 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_cli_common::Failure;
+use oxkeeper_common::bounded;
 use oxkeeper_config::catalog::{self, Kind};
 use oxkeeper_config::properties::{self, ParseError, escape, escape_key};
-use oxkeeper_files::bounded;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use super::directory::{cannot, read_if_present};

@@ -8,7 +8,7 @@ use oxkeeper_cli_common::{Failure, errln};
 use oxkeeper_client::{
     Client, Error, ErrorCode, Lock, LockError, LockGuard, Naming, Settings, State,
 };
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_host::units::exact_duration;
 use tokio::time::{sleep, timeout};
 

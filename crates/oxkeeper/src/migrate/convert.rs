@@ -6,11 +6,11 @@ use std::process::ExitCode;
 use clap::Args;
 use oxkeeper_admin::migrate::memory;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, errln, outln, output, signals};
+use oxkeeper_common::escape;
 use oxkeeper_data_files::keeper::{self, ConvertError, LaterWrites, SnapshotFile, Summary};
 use oxkeeper_data_files::new_directory::NewDirectory;
 use oxkeeper_data_files::progress::TrackedFile;
 use oxkeeper_data_files::text::shell_word;
-use oxkeeper_files::escape;
 use oxkeeper_host::units::{count, grouped, parse_size, scaled};
 use serde_json::json;
 

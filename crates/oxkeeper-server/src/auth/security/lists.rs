@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_security::tls::Tls;
 use tokio::net::TcpStream;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use oxkeeper_files::{bounded, escape};
+use oxkeeper_common::{bounded, escape};
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::{ServerId, SessionId};
 use oxkeeper_replica::AuditEvent;

@@ -64,7 +64,7 @@ impl RotatingFile {
         let file = match append_to(path) {
             // The log of an earlier user is rotated, and this user begins a new one.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied && path.is_file() => {
-                shift(&oxkeeper_files::regular_target(path)?.ok_or(error)?)?;
+                shift(&oxkeeper_common::files::regular_target(path)?.ok_or(error)?)?;
                 append_to(path)?
             }
             opened => opened?,
@@ -73,7 +73,7 @@ impl RotatingFile {
             path: path.to_owned(),
             len: file.metadata()?.len(),
             file,
-            rotates: oxkeeper_files::regular_target(path)?.is_some(),
+            rotates: oxkeeper_common::files::regular_target(path)?.is_some(),
             next_check: Instant::now() + CHECK_INTERVAL,
             is_detached: false,
         })
@@ -120,13 +120,13 @@ impl RotatingFile {
         self.len = self.file.metadata()?.len();
         match named {
             Some(_) => Ok(()),
-            None => oxkeeper_files::copy_access(&old, &self.file),
+            None => oxkeeper_common::files::copy_access(&old, &self.file),
         }
     }
 
     fn rotate(&mut self) -> io::Result<()> {
         // The file that a symbolic link points to is rotated, and the link stays.
-        if let Some(target) = oxkeeper_files::regular_target(&self.path)? {
+        if let Some(target) = oxkeeper_common::files::regular_target(&self.path)? {
             shift(&target)?;
         }
         self.reopen()

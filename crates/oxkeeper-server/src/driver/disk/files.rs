@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use oxkeeper_files::bounded;
+use oxkeeper_common::bounded;
 use oxkeeper_node::Op;
 use oxkeeper_storage::{Dir, Disk, FileState, Inventory, RealDisk};
 

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_proto::SessionId;
 use oxkeeper_proto::ensemble::Role;
 use oxkeeper_replica::client::statistics::Lengths;

@@ -135,7 +135,7 @@ mod tests {
     use std::io;
     use std::sync::{Arc, Mutex};
 
-    use oxkeeper_files::escape;
+    use oxkeeper_common::escape;
     use tracing_subscriber::fmt::MakeWriter;
     use tracing_subscriber::layer::SubscriberExt;
 

@@ -3,9 +3,9 @@
 use clap::{Args, ValueEnum};
 use oxkeeper_cli_common::time::iso;
 use oxkeeper_cli_common::{Activity, Failure, Out, Verdict, errln};
+use oxkeeper_common::escape;
 use oxkeeper_data_files::backups::query::{Cancel, Ending, Selection};
 use oxkeeper_data_files::backups::subtree_changes::{self, Entry, Filter, Gap, Operation, Scope};
-use oxkeeper_files::escape;
 use oxkeeper_host::units::{count, grouped};
 use serde_json::{Value, json};
 

@@ -1,9 +1,9 @@
 //! Formats the events of a history as text and as JSON.
 
 use oxkeeper_cli_common::time::iso;
+use oxkeeper_common::escape;
 use oxkeeper_data_files::backups::znode_history::{Cause, Change, Event, Gap, Operation, Znode};
 use oxkeeper_data_files::text::{acls, base64};
-use oxkeeper_files::escape;
 use oxkeeper_host::units::count;
 use oxkeeper_state::OwnerKind;
 use serde_json::{Value, json};

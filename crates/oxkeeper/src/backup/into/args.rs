@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use oxkeeper_cli_common::{AccessArgs, Failure, ServersArgs};
 use oxkeeper_client::{Access, ConnectString};
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_state::path;
 
 const HEADING: &str = "Restoring into a running ensemble";

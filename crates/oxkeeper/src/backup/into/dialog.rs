@@ -4,7 +4,7 @@ use std::fs::OpenOptions;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
 use oxkeeper_cli_common::{Failure, Format, output};
-use oxkeeper_files::escape::field;
+use oxkeeper_common::escape::field;
 use oxkeeper_host::units::{count, plain_count};
 use oxkeeper_live_tree::restore::apply::Applied;
 use oxkeeper_live_tree::restore::diff::Diff;

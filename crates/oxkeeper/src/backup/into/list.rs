@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use oxkeeper_cli_common::output;
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use serde::{Serialize, Serializer};
 
 /// JSON is printed in pieces of about this many bytes.

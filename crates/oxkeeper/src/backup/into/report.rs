@@ -2,8 +2,8 @@
 
 use oxkeeper_cli_common::errln;
 use oxkeeper_client::Acl;
+use oxkeeper_common::escape::field;
 use oxkeeper_data_files::text;
-use oxkeeper_files::escape::field;
 use oxkeeper_live_tree::restore::diff::{Action, Diff, Reason};
 use oxkeeper_live_tree::restore::plan::{MAX_BATCH_BYTES, Plan, counter_step_bytes};
 use oxkeeper_live_tree::restore::problem::Problem;

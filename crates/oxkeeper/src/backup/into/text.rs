@@ -1,6 +1,6 @@
 //! The difference and the result of a restore, as text for people.
 
-use oxkeeper_files::escape::field;
+use oxkeeper_common::escape::field;
 use oxkeeper_host::units::{count, grouped, size};
 use oxkeeper_live_tree::restore::diff::Reason;
 

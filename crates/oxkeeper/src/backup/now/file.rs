@@ -28,7 +28,8 @@ impl Destination {
         if path.is_dir() {
             return Ok(Destination { path: path.to_owned(), is_directory: true, force });
         }
-        let target = oxkeeper_files::regular_target(path).map_err(|error| failed(path, &error))?;
+        let target =
+            oxkeeper_common::files::regular_target(path).map_err(|error| failed(path, &error))?;
         let Some(target) = target else {
             return Err(Failure::usage(format!("{shown} is not a regular file"))
                 .hint("The snapshot is checked before it gets its name, so it needs a file."));
@@ -88,7 +89,7 @@ impl Destination {
             },
             result => result?,
         }
-        oxkeeper_files::sync_directory(&self.directory())
+        oxkeeper_common::files::sync_directory(&self.directory())
     }
 }
 

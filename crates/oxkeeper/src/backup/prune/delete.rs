@@ -62,7 +62,7 @@ fn check<'a>(
     if let Some(Manifest { written_ms, writer, .. }) = manifest
         && Timestamp(*written_ms).age_ms() < ACTIVE_MS
     {
-        let (ago, writer) = (Timestamp(*written_ms).ago(), oxkeeper_files::escape::field(writer));
+        let (ago, writer) = (Timestamp(*written_ms).ago(), oxkeeper_common::escape::field(writer));
         return Err(Failure::new(format!("timeline {number} was written {ago} by {writer}")).hint(
             "A server may still be uploading to it. Stop the upload, and try again five minutes \
              later.",

@@ -3,7 +3,7 @@
 use oxkeeper_api::report::HexZxid;
 use oxkeeper_backup::verify::{Chain, Checked, Method};
 use oxkeeper_backup::{Error, Manifest};
-use oxkeeper_files::escape;
+use oxkeeper_common::escape;
 use oxkeeper_host::units::count;
 use serde::Serialize;
 

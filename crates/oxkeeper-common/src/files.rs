@@ -1,18 +1,13 @@
-//! Files that a user has named: [`text`] decodes them, and [`replace`] replaces them atomically.
-//! [`bounded`] limits how much of one is read, and [`escape`] makes untrusted text safe to print.
+//! Replaces files that a user has named, atomically.
 //!
 //! Writing a temporary file and renaming it is atomic, but the rename replaces whatever has the
-//! name, and the new file has a new mode and owner. This crate does it with these rules:
+//! name, and the new file has a new mode and owner. This module does it with these rules:
 //!
 //! - A symbolic link stays, and the file that it points to is replaced or created.
 //! - A FIFO, a device node, a socket or an open descriptor (`/dev/stdout`) is never replaced.
 //!   [`replace`] refuses it, and [`Output`] writes into it.
 //! - The new file gets the mode, owner and group of the old one, as far as the process may set them.
 //! - The temporary file has a name that no other file has, and is removed after a failure.
-
-pub mod bounded;
-pub mod escape;
-pub mod text;
 
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write};

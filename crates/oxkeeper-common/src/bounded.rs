@@ -176,6 +176,6 @@ mod tests {
                 unbounded_reads(&entry.path().join("src"), &mut found);
             }
         }
-        assert!(found.is_empty(), "use oxkeeper_files::bounded in:\n{}", found.join("\n"));
+        assert!(found.is_empty(), "use oxkeeper_common::bounded in:\n{}", found.join("\n"));
     }
 }
