@@ -44,14 +44,6 @@ use crate::net::pacing::Closer;
 use crate::net::stream::{Stream, WriteHalf};
 use crate::net::transport::{self, Acceptor, Refusals};
 
-/// `SO_RCVBUF` of a client's socket. Linux would grow it to 6 MiB, and some hundred clients that
-/// are held back would then use up the kernel's TCP memory, which also stalls the links to the
-/// peers.
-const RECEIVE_BUFFER_BYTES: usize = 128 * 1024;
-/// `SO_SNDBUF` of a client's socket, which Linux doubles. It would otherwise hold up to 4 MiB of
-/// replies for a client that does not read, and cgroup v2 charges them to the server's limit.
-const SEND_BUFFER_BYTES: usize = 128 * 1024;
-
 /// How often the buffers of all connections are shrunk.
 const SHRINK_EVERY: Duration = Duration::from_secs(5);
 /// The number of connections whose buffers are shrunk before other tasks get a turn.
@@ -267,17 +259,6 @@ impl ClientPort {
             return;
         }
         connection_line!("Accepted socket connection from /{peer}");
-        if let Err(error) = socket2::SockRef::from(&tcp).set_recv_buffer_size(RECEIVE_BUFFER_BYTES)
-        {
-            tracing::debug!(
-                %peer,
-                %error,
-                "Cannot set the receive buffer size of a client connection"
-            );
-        }
-        if let Err(error) = socket2::SockRef::from(&tcp).set_send_buffer_size(SEND_BUFFER_BYTES) {
-            tracing::debug!(%peer, %error, "Cannot set the send buffer size of a client connection");
-        }
         if self.limits.read().keepalive
             && let Err(error) = socket2::SockRef::from(&tcp).set_keepalive(true)
         {

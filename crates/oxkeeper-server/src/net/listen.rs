@@ -20,6 +20,13 @@ pub use opening::{Opening, RetryPolicy};
 /// The default accept backlog, which `net.core.somaxconn` caps. It is large because all clients of
 /// a lost server connect at once, and a client that finds it full retries only after a second.
 pub const DEFAULT_BACKLOG: i32 = 16_384;
+/// `SO_RCVBUF` of a client's socket. Linux would grow it to 6 MiB, and some hundred clients that
+/// are held back would then use up the kernel's TCP memory, which also stalls the links to the
+/// peers.
+const RECEIVE_BUFFER_BYTES: usize = 128 * 1024;
+/// `SO_SNDBUF` of a client's socket, which Linux doubles. It would otherwise hold up to 4 MiB of
+/// replies for a client that does not read, and cgroup v2 charges them to the server's limit.
+const SEND_BUFFER_BYTES: usize = 128 * 1024;
 
 /// A port that could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -132,21 +139,26 @@ pub fn bind_wildcard(
     purpose: Purpose,
 ) -> Result<TcpListener, BindError> {
     let wildcard = Some((Ipv4Addr::UNSPECIFIED, port).into());
-    open_wildcard(port, stack, backlog).map_err(|source| {
+    open_wildcard(port, stack, backlog, purpose).map_err(|source| {
         failed(purpose, HostPort { host: "0.0.0.0".to_owned(), port }, None, wildcard, source)
     })
 }
 
-fn open_wildcard(port: u16, stack: IpStack, backlog: i32) -> io::Result<TcpListener> {
+fn open_wildcard(
+    port: u16,
+    stack: IpStack,
+    backlog: i32,
+    purpose: Purpose,
+) -> io::Result<TcpListener> {
     let v6 = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port);
     let v4 = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port);
     if stack == IpStack::V4 {
-        return open(v4, stack, backlog);
+        return open(v4, stack, backlog, purpose);
     }
-    open(v6, stack, backlog).or_else(|error| match error.kind() {
+    open(v6, stack, backlog, purpose).or_else(|error| match error.kind() {
         io::ErrorKind::AddrInUse => Err(error),
         // No IPv6 here.
-        _ => open(v4, stack, backlog),
+        _ => open(v4, stack, backlog, purpose),
     })
 }
 
@@ -170,7 +182,7 @@ pub fn bind(
     let (mut listeners, mut last) = (Vec::new(), None);
     for socket in sockets {
         let at = several.then_some(socket.ip());
-        match open(socket, stack, backlog) {
+        match open(socket, stack, backlog, purpose) {
             Ok(listener) => listeners.push(listener),
             Err(error) if is_not_ours(&error) => last = Some((at, error)),
             Err(error) => return Err(fail(at, Some(socket), error)),
@@ -203,12 +215,23 @@ fn failed(
     BindError { purpose, address, at, source, owner }
 }
 
-fn open(address: SocketAddr, stack: IpStack, backlog: i32) -> io::Result<TcpListener> {
+fn open(
+    address: SocketAddr,
+    stack: IpStack,
+    backlog: i32,
+    purpose: Purpose,
+) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     // A restart must not have to wait for the previous process's connections in `TIME_WAIT`.
     socket.set_reuse_address(true)?;
     if address.is_ipv6() {
         socket.set_only_v6(!address.ip().is_unspecified())?;
+    }
+    // Accepted sockets inherit these options, which saves system calls for each connection.
+    socket.set_tcp_nodelay(true)?;
+    if matches!(purpose, Purpose::Client | Purpose::SecureClient) {
+        socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
+        socket.set_send_buffer_size(SEND_BUFFER_BYTES)?;
     }
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
@@ -225,6 +248,18 @@ fn open(address: SocketAddr, stack: IpStack, backlog: i32) -> io::Result<TcpList
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_client_socket_inherits_its_options_from_the_listener() {
+        let address = HostPort { host: "127.0.0.1".to_owned(), port: 0 };
+        let listener = bind(&address, IpStack::Dual, 8, Purpose::Client).unwrap().remove(0);
+        let _client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (accepted, _) = listener.accept().await.unwrap();
+        let socket = socket2::SockRef::from(&accepted);
+        assert!(socket.tcp_nodelay().unwrap());
+        assert_eq!(socket.recv_buffer_size().unwrap(), 2 * RECEIVE_BUFFER_BYTES);
+        assert_eq!(socket.send_buffer_size().unwrap(), 2 * SEND_BUFFER_BYTES);
+    }
 
     #[tokio::test]
     async fn a_busy_port_is_named_with_its_owner() {

@@ -112,8 +112,6 @@ pub async fn accept_all(
     loop {
         match listener.accept().await {
             Ok((socket, from)) => {
-                // A socket that refuses the option is about to fail anyway.
-                let _ = socket.set_nodelay(true);
                 admit(socket, SocketAddr::new(from.ip().to_canonical(), from.port()));
                 pace.step().await;
             }
