@@ -17,6 +17,7 @@ mod publish;
 mod release;
 mod screenshots;
 mod test;
+mod timings;
 mod tools;
 mod tree;
 
@@ -50,6 +51,8 @@ enum Chore {
     Fuzz(fuzz::FuzzArgs),
     /// Measure Apache ZooKeeper 3.10.0 and Oxkeeper side by side and write docs/performance.md
     Compare(compare::CompareArgs),
+    /// Time every feature through its commands and pages, each beside a baseline
+    Timings(Forwarded),
     /// Break rules of the cores one at a time, in a copy, and tell who notices
     Mutations(mutations::MutationsArgs),
     /// Build a container image, without an engine: `cargo xtask image tutorial`
@@ -92,6 +95,7 @@ fn main() -> ExitCode {
         Chore::Explore(args) => args.run("oxkeeper-explore"),
         Chore::Fuzz(args) => fuzz::run(&args),
         Chore::Compare(args) => compare::run(&args),
+        Chore::Timings(args) => timings::run(&args.args),
         Chore::Mutations(args) => mutations::run(&args),
         Chore::Image(args) => image::run(&args),
         Chore::Dist(args) => dist::run(&args),
