@@ -76,6 +76,12 @@ impl PreviousZxids {
         self.0.contains_key(&first)
     }
 
+    /// Whether the log that begins with `first` is listed as following `zxid` or an earlier
+    /// transaction. The older logs then have no record after `zxid`.
+    pub(crate) fn follows_at_most(&self, first: Zxid, zxid: Zxid) -> bool {
+        self.0.get(&first).is_some_and(|previous| *previous <= zxid)
+    }
+
     /// Records that the new log starting at `first` follows the zxid `previous`. Also drops some
     /// entries of purged logs, and rewrites `seams`, which is durable after the next directory
     /// sync. The cost does not depend on the number of logs.

@@ -335,9 +335,10 @@ impl<T: Database> Base<T> {
     ) -> Result<(Replay<'a>, EndOfHistory<'a, D>), StorageError> {
         let previous_zxids = read_previous_zxids(disk, &evidence, warnings)?;
         let skipped = self.skipped.iter().map(|skip| skip.zxid).collect();
+        let limit = options.record_limit;
+        let mut reader =
+            LogReader::after_snapshot(disk.clone(), self.zxid, &previous_zxids, limit)?;
         let mut replay = Replay::new(options, previous_zxids, self.zxid, skipped);
-        let from = Zxid(self.zxid.0.saturating_add(1));
-        let mut reader = LogReader::new(disk.clone(), from, options.record_limit)?;
         let replayed = replay.run(disk, &mut reader, &mut self.database, until);
         self.check_skipped(&replay, replayed)?;
         warnings.append(&mut replay.warnings);

@@ -3,6 +3,7 @@
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
 
+use crate::continuity::PreviousZxids;
 use crate::disk::{Dir, Disk, DiskFile};
 use crate::error::{LogProblem, StorageError};
 use crate::listing;
@@ -109,6 +110,31 @@ impl<D: Disk> LogReader<D> {
             unfinished: Vec::new(),
             empty_newest,
         })
+    }
+
+    /// Creates a reader of the records after the snapshot at `zxid`. It does not open the last log
+    /// that begins at or before `zxid`, if `previous_zxids` proves that the snapshot covers it.
+    pub(crate) fn after_snapshot(
+        disk: D,
+        zxid: Zxid,
+        previous_zxids: &PreviousZxids,
+        limit: usize,
+    ) -> Result<Self, StorageError> {
+        let mut reader = LogReader::new(disk, Zxid(zxid.0.saturating_add(1)), limit)?;
+        if let [later @ .., (next, name), (oldest, _)] = &reader.left[..]
+            && *oldest <= zxid
+            && previous_zxids.follows_at_most(*next, zxid)
+        {
+            // A crash can leave a listed log without a record. The history may then have gone on in
+            // a log with a lower name, about which that entry says nothing.
+            let mut log =
+                LogFile::new(reader.disk.open(Dir::Logs, name)?, later.is_empty(), limit)?;
+            if matches!(log.step()?, Step::Record { payload, .. } if payload_zxid(payload) == Ok(*next))
+            {
+                reader.left.pop();
+            }
+        }
+        Ok(reader)
     }
 
     /// Makes the reader also return the records of its first file that precede `from`.

@@ -48,6 +48,7 @@ struct Inner {
     faults: Faults,
     capacity: Option<Capacity>,
     counters: Counters,
+    read_bytes: u64,
 }
 
 /// How much work a [`MemDisk`] has done.
@@ -84,6 +85,11 @@ impl MemDisk {
     /// How much work was done so far.
     pub fn counters(&self) -> Counters {
         self.lock().counters
+    }
+
+    /// The number of bytes that reads have returned so far.
+    pub fn read_bytes(&self) -> u64 {
+        self.lock().read_bytes
     }
 
     /// Creates or replaces a file durably, bypassing injected faults.
@@ -317,6 +323,7 @@ impl DiskFile for MemFile {
         let start = content.len().min(offset as usize);
         let len = buf.len().min(content.len() - start);
         buf[..len].copy_from_slice(&content[start..start + len]);
+        inner.read_bytes += len as u64;
         Ok(len)
     }
 

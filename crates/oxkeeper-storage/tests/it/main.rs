@@ -7,6 +7,7 @@
 mod common;
 mod continuity;
 mod corruption;
+mod covered_log;
 mod crash;
 mod damage;
 mod golden;
