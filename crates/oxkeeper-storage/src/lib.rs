@@ -18,7 +18,7 @@
 //! | [`acknowledged`], [`continuity`], [`pairing`] | the evidence of missing transactions | 10.4, 10.5, 10.13 |
 //! | [`log_range`] | old proposals for a DIFF | quorum-protocol 10.4 |
 //! | [`snapshot_writer`], [`snapshot_reader`], [`container`] | snapshots | 6 |
-//! | `decoded_ahead` | large snapshots, decoded on a thread | 6 |
+//! | `read_ahead`, `decoded_ahead` | large snapshots, read and decoded on two threads | 6 |
 //! | [`epochs`] | acceptedEpoch, currentEpoch | 10.1 |
 //! | [`load`](mod@load), `replay` | start-up: newest valid snapshot, then the log | 7 |
 //! | [`verdict`] | whether a history is complete | 7.1 |
@@ -71,6 +71,7 @@ pub mod pairing;
 pub mod pinned_logs;
 pub mod preallocation;
 pub mod purge;
+mod read_ahead;
 pub mod read_only_disk;
 pub mod real_disk;
 mod replay;

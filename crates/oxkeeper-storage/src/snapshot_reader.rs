@@ -10,12 +10,13 @@ use crate::container::{Compression, Decompressor, GZIP_MAGIC, SNAPPY_MAGIC};
 use crate::decoded_ahead::decode_ahead;
 use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small};
 use crate::error::{SnapshotProblem, StorageError};
+use crate::read_ahead::read_ahead;
 use crate::snapshot_writer::HEADER;
 use crate::{listing, names};
 
 /// How much is read and decoded at once, in bytes.
 const CHUNK: usize = 1 << 20;
-/// A snapshot of at least this many bytes is decoded on a second thread.
+/// A snapshot of at least this many bytes is read and decoded on two further threads.
 const LARGE: u64 = 8 << 20;
 /// Every valid uncompressed snapshot ends with these bytes.
 const END: [u8; 5] = [0, 0, 0, 1, b'/'];
@@ -108,13 +109,15 @@ fn read_file<D: Disk>(
     sink: &mut impl SnapshotSink,
     max_len: usize,
 ) -> Result<SnapshotInfo, StorageError> {
-    let path = disk.path(Dir::Snapshots, name);
-    let source = FileSource { file: disk.open(Dir::Snapshots, name)?, offset: 0 };
-    let source = Decompressor::new(Compression::of_name(name), source);
-    if disk.open(Dir::Snapshots, name)?.len()? < LARGE {
-        return read_stream(source, &path, sink, max_len);
+    let (path, file) = (disk.path(Dir::Snapshots, name), disk.open(Dir::Snapshots, name)?);
+    if file.len()? < LARGE {
+        return read_in_order(disk, name, sink, max_len);
     }
-    match decode_ahead(sink, |batcher| read_stream(source, &path, batcher, max_len)) {
+    let decoded = read_ahead(&file, |source| {
+        let source = Decompressor::new(Compression::of_name(name), source);
+        decode_ahead(sink, |batcher| read_stream(source, &path, batcher, max_len))
+    });
+    match decoded {
         Ok(result) => result,
         Err(mut refused) => read_in_order(disk, name, &mut refused, max_len),
     }
