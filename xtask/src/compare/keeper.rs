@@ -9,7 +9,7 @@ use super::load::with_cpu;
 use super::servers::{Ensemble, Kind, Server};
 use super::table::{Goal, Measure, Samples};
 use super::testbed::{self, VolumeArgs};
-use super::trees::Tree;
+use super::trees::{Tree, evict};
 use crate::install;
 use crate::tools::{Failure, Outcome};
 
@@ -151,6 +151,7 @@ fn restarts(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
 
 fn restart(kind: Kind, server: &mut Server, content: &str, samples: &mut Samples) -> Outcome {
     server.stop()?;
+    evict(&server.data())?;
     let start = Instant::now();
     server.start()?;
     server.wait_serving()?;

@@ -165,9 +165,14 @@ impl Server {
         Ok(port)
     }
 
+    /// The data directory.
+    pub fn data(&self) -> PathBuf {
+        self.directory.join("data")
+    }
+
     /// Where snapshots and logs are.
     pub fn version_2(&self) -> PathBuf {
-        self.directory.join("data/version-2")
+        self.data().join("version-2")
     }
 
     /// `host:port` for clients.

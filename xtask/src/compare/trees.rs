@@ -4,6 +4,7 @@ use std::fmt;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -116,6 +117,18 @@ fn read(path: &Path) -> Outcome {
     Ok(())
 }
 
+/// Drops a file, or all files below a directory, from the page cache, as a reboot does.
+pub fn evict(path: &Path) -> Outcome {
+    if path.is_dir() {
+        return fs::read_dir(path)?.try_for_each(|entry| evict(&entry?.path()));
+    }
+    // The kernel drops only clean pages.
+    let file = File::open(path)?;
+    file.sync_all()?;
+    let mut dd = Command::new("dd");
+    tools::output(dd.args(["iflag=nocache", "count=0", "status=none"]).stdin(file)).map(drop)
+}
+
 /// What a restart should reach: seconds from a snapshot, seconds from the log, resident MiB.
 pub type RestartGoals = [Goal; 3];
 /// With a million znodes.
@@ -132,20 +145,21 @@ pub fn restarts(kind: Kind, tree: Tree, goals: RestartGoals, samples: &mut Sampl
     restart(kind, tree, Form::Log, [log, resident], samples)
 }
 
-/// A standalone server until its first reply, and its memory then. The limit is the time to read its files.
+/// A standalone server with a cold page cache until its first reply, and its memory then. The limit
+/// is the time to read its files.
 fn restart(kind: Kind, tree: Tree, form: Form, goals: [Goal; 2], samples: &mut Samples) -> Outcome {
     let from = if form == Form::Log { "the log" } else { "a snapshot" };
     let time = Measure::new(format!("Restart with {tree}, from {from}"), "s", goals[0]);
     if kind == Kind::Bare {
         let files = tree.files(form)?;
-        // Servers find them in the page cache, too.
-        files.iter().try_for_each(|file| read(file))?;
+        files.iter().try_for_each(|file| evict(file))?;
         let start = Instant::now();
         files.iter().try_for_each(|file| read(file))?;
         samples.add(kind, time, start.elapsed().as_secs_f64());
         return Ok(());
     }
     let ensemble = tree.servers(kind, 1, form)?;
+    evict(&ensemble.servers[0].data())?;
     let start = Instant::now();
     let ensemble = ensemble.start()?;
     samples.add(kind, time, start.elapsed().as_secs_f64());
