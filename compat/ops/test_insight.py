@@ -122,6 +122,27 @@ def test_one_session_shows_its_identities_and_watches(site, ask, clients):
     assert "2 sessions" in ask("watches", "--path", "/w").ok().text
 
 
+def test_sessions_of_a_path_count_all_that_they_hold(site, ask, clients):
+    owner, watcher, other = (clients.open(site.members[at % len(site.members)]) for at in range(3))
+    owner.create("/held/here", ephemeral=True, makepath=True)
+    for client in (owner, watcher, other):
+        client.create("/elsewhere/e-", ephemeral=True, sequence=True, makepath=True)
+        client.exists("/elsewhere", watch=print)
+    watcher.sync("/held")
+    watcher.exists("/held/here", watch=print)
+
+    result = ask("sessions", "--path", "/held").ok()
+    header, *rows = (line.split() for line in result.text.splitlines()[:3])
+    # An age may consist of several words, so the columns are counted from the right.
+    columns = [header.index(name) - len(header) for name in ("EPHEMERALS", "WATCHES")]
+    counts = {row[0]: [row[column] for column in columns] for row in rows}
+    assert counts == {session_of(owner): ["2", "1"], session_of(watcher): ["1", "2"]}, result
+    assert session_of(other) not in result.text and result.text.count("127.0.0.1:") >= 2, result
+    listed = ask("sessions", "--path", "/held", "-o", "json").ok().json
+    assert {row["id"]: [str(len(row["ephemerals"])), str(len(row["watches"]))] for row in listed} == counts
+    assert all(row["from"] and row["timeout_ms"] for row in listed), listed
+
+
 def test_an_ended_session_is_listed_once_with_its_address(site, ask, clients):
     client = clients.open(site.members[0])
     client.create("/ended", ephemeral=True)

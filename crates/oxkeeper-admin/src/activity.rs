@@ -5,7 +5,7 @@
 
 mod causes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -17,9 +17,10 @@ use self::causes::Causes;
 pub use self::causes::{ErrorRate, HerdRate, HostRate};
 use crate::admin_server::Answer;
 use crate::answers::{Connection, HIDDEN_PATHS, Metrics, Mode, SessionId, session_id};
-use crate::ensemble::{CONNECTIONS, Inspector, METRICS, QueryError, Server};
+use crate::ensemble::{Inspector, METRICS, QueryError, Server};
 use crate::join_all;
 use crate::missing_answers::hidden_paths;
+use crate::sessions::connections_of;
 
 /// Request counts or rates. A field is `None` if the server does not count it separately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -167,17 +168,17 @@ fn grown(now: u64, before: u64) -> u64 {
 }
 
 impl Activity {
-    /// Asks all servers. The results are in their order. With a `session`, they may lack the others.
+    /// Asks all servers. The results are in their order. With `sessions`, they may lack the others.
     ///
     /// Every member counts all writes by path, as it applies them, so one of them tells: the leader, if it can.
     pub async fn ask_all(
         inspector: &Arc<Inspector>,
         servers: &[Server],
-        session: Option<SessionId>,
+        sessions: Option<&BTreeSet<SessionId>>,
     ) -> Vec<Result<Activity, QueryError>> {
         let ask = |server: &Server| {
-            let (inspector, server) = (inspector.clone(), server.clone());
-            async move { Activity::ask(&inspector, &server, session).await }
+            let (inspector, server, ids) = (inspector.clone(), server.clone(), sessions.cloned());
+            async move { Activity::ask(&inspector, &server, ids.as_ref()).await }
         };
         let mut all = join_all(servers.iter().map(ask)).await;
         let leads = servers.iter().position(|server| server.mode() == Some(Mode::Leader));
@@ -199,10 +200,9 @@ impl Activity {
     async fn ask(
         inspector: &Inspector,
         server: &Server,
-        session: Option<SessionId>,
+        sessions: Option<&BTreeSet<SessionId>>,
     ) -> Result<Activity, QueryError> {
-        let command = ACTIVITY.request();
-        let command = session.into_iter().fold(command, |it, id| it.with("session", id));
+        let command = ACTIVITY.request().about(sessions);
         // With a password that may go to the AdminServer, one request is enough.
         let access = inspector.admin_access();
         if server.admin.as_ref().is_some_and(|admin| admin.password_proof(&access).is_some())
@@ -214,8 +214,10 @@ impl Activity {
         if let Ok(answer) = inspector.ask_in_detail(server, &command, lacks_details).await {
             return Ok(Activity::of_json(&answer));
         }
-        let (metrics, connections) =
-            tokio::join!(inspector.ask(server, &METRICS), inspector.ask(server, &CONNECTIONS));
+        let (metrics, connections) = tokio::join!(
+            inspector.ask(server, &METRICS),
+            connections_of(inspector, server, sessions)
+        );
         if let (Err(_), Err(error)) = (&metrics, &connections) {
             return Err(error.clone());
         }

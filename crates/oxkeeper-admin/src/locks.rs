@@ -7,6 +7,8 @@ mod discover;
 mod holders;
 mod read;
 
+use std::collections::BTreeSet;
+
 use oxkeeper_client::Stat;
 use oxkeeper_live_tree::path::join;
 pub use oxkeeper_state::locks::Rank;
@@ -15,7 +17,7 @@ use oxkeeper_state::locks::{COUNTER_NEAR_END, names};
 use serde::Serialize;
 
 pub use self::discover::{Discovered, Found, discover, discover_by_walk};
-use crate::answers::session_id;
+use crate::answers::{SessionId, session_id};
 use crate::sessions::Clients;
 
 /// One znode of a queue.
@@ -85,6 +87,11 @@ impl Queue {
     /// Returns the contenders that are known to wait.
     pub fn waiters(&self) -> impl Iterator<Item = &Contender> {
         self.contenders.iter().filter(|it| it.waits)
+    }
+
+    /// Returns the sessions that own a contender.
+    pub fn owners(&self) -> BTreeSet<SessionId> {
+        self.contenders.iter().filter_map(|it| session_id(it.session.as_ref()?)).collect()
     }
 
     /// Whether each contender is known to hold or to wait.

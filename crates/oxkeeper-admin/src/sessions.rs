@@ -1,12 +1,13 @@
 //! Lists the sessions of an ensemble, with their connections, ephemeral znodes and watches.
 
+mod by_path;
 mod ended;
 mod ephemerals;
 mod pages;
 mod selection;
 mod watches;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use oxkeeper_api::queries;
@@ -113,10 +114,23 @@ impl Clients {
         let mut by_port = servers.clone();
         by_port.retain(|server| server.is_apache() && server.admin.is_none());
         let (mut gaps, mut details) = (MissingAnswers::default(), MissingAnswers::default());
+        let (mut wanted, mut found_owners, mut found_watches) = (wanted, None, None);
+        let found;
+        if wanted.is_by_path() {
+            found = by_path::ask(inspector, (all, &servers), wanted, &mut gaps).await;
+            (wanted, found_owners) = (&found.wanted, Some(found.owners));
+            found_watches = Some(found.watches);
+        }
+        let owners = async {
+            match found_owners {
+                Some(owners) => owners,
+                None => ephemerals::ask(inspector, all, wanted, &mut gaps).await,
+            }
+        };
         let (connections, owners, activities, settings) = tokio::join!(
-            connections(inspector, &servers, wanted.only_session()),
-            ephemerals::ask(inspector, all, wanted, &mut gaps),
-            Activity::ask_all(inspector, &ours, wanted.only_session()),
+            connections(inspector, &servers, wanted),
+            owners,
+            Activity::ask_all(inspector, &ours, wanted.sessions.as_ref()),
             inspector.ask_all(&by_port, &SETTINGS),
         );
         let has_all_ports = settings.iter().all(|it| it.as_ref().is_ok_and(has_one_client_port));
@@ -154,6 +168,7 @@ impl Clients {
         }
         let mut watched = servers.clone();
         watched.retain(|server| match wanted.watches {
+            _ if found_watches.is_some() => true,
             Detail::Nothing => false,
             Detail::Count if counted.contains(&server.name()) => false,
             _ => wanted.only_session().is_none_or(|id| clients.may_be_at(id, server)),
@@ -163,7 +178,10 @@ impl Clients {
             Detail::Count => watched.is_empty() || !counted.is_empty(),
             Detail::List => watched.is_empty(),
         };
-        let lists = watches::ask_all(inspector, &watched, wanted).await;
+        let lists = match found_watches {
+            Some(lists) => lists,
+            None => watches::ask_all(inspector, &watched, wanted).await,
+        };
         for (server, answer) in watched.iter().zip(lists) {
             let Some(list) = gaps.take("the watches", server, answer) else { continue };
             if let Some(reason) = &list.cut_off {
@@ -254,25 +272,31 @@ impl Clients {
     }
 }
 
-/// Asks all servers for their connections. Those that can send only the one of `session`.
+/// Asks all servers at the same time for the wanted connections. The answers are in their order.
 async fn connections(
     inspector: &Arc<Inspector>,
     servers: &[Server],
-    session: Option<SessionId>,
+    wanted: &Selection,
 ) -> Vec<Result<Vec<Connection>, QueryError>> {
-    let Some(id) = session else { return inspector.ask_all(servers, &CONNECTIONS).await };
     let mut asked = Vec::new();
     for server in servers {
-        let (inspector, server) = (inspector.clone(), server.clone());
-        asked.push(async move {
-            let command = queries::CONNECTIONS.request().with("session", id);
-            match inspector.ask_own(&server, &command).await {
-                Err(error) if pages::allows_fallback(&error) => {
-                    inspector.ask(&server, &CONNECTIONS).await
-                }
-                answer => Ok(Connection::all_of_json(&answer?)),
-            }
-        });
+        let (inspector, server, ids) = (inspector.clone(), server.clone(), wanted.sessions.clone());
+        asked.push(async move { connections_of(&inspector, &server, ids.as_ref()).await });
     }
     join_all(asked).await
+}
+
+/// Asks for the connections of `sessions`, or for all. A server that cannot select them sends all.
+pub(crate) async fn connections_of(
+    inspector: &Inspector,
+    server: &Server,
+    sessions: Option<&BTreeSet<SessionId>>,
+) -> Result<Vec<Connection>, QueryError> {
+    if sessions.is_some() {
+        match inspector.ask_own(server, &queries::CONNECTIONS.request().about(sessions)).await {
+            Err(error) if pages::allows_fallback(&error) => {}
+            answer => return Ok(Connection::all_of_json(&answer?)),
+        }
+    }
+    inspector.ask(server, &CONNECTIONS).await
 }

@@ -4,10 +4,12 @@
 
 pub mod answers;
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use oxkeeper_proto::SessionId;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
 
@@ -20,6 +22,9 @@ use Access::{Graded, Open, Private};
 /// The characters that are percent-encoded in the value of a parameter.
 const ENCODED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+
+/// Maximum number of sessions that a request names, which keeps it far below the limit of 64 KiB.
+const MAX_NAMED_SESSIONS: usize = 1024;
 
 /// An answer whose type this crate cannot name. See [`Query::answered_by`].
 pub type Object = Map<String, Value>;
@@ -46,12 +51,12 @@ pub struct Query<A> {
     answer: PhantomData<fn() -> A>,
 }
 
-const PAGED: &[&str] = &["session", "path", "from", "limit"];
+const PAGED: &[&str] = &["session", "sessions", "path", "from", "limit"];
 
 /// The traffic by operation, top-level znode, session and host.
-pub const ACTIVITY: Query<Object> = Query::new("activity", Graded, &["session"]);
-/// Apache ZooKeeper's command, to which Oxkeeper adds a parameter.
-pub const CONNECTIONS: Query<Object> = Query::new("connections", Open, &["session"]);
+pub const ACTIVITY: Query<Object> = Query::new("activity", Graded, &["session", "sessions"]);
+/// Apache ZooKeeper's command, to which Oxkeeper adds parameters.
+pub const CONNECTIONS: Query<Object> = Query::new("connections", Open, &["session", "sessions"]);
 /// A request that changes the server. Only the client port accepts it.
 pub const CONTROL: Query<Object> = Query::new("control", Private, &["request"]);
 /// The sessions that have ended recently.
@@ -134,6 +139,15 @@ impl<A> Request<A> {
         let value = value.to_string();
         let _ = write!(self.text, "{separator}{key}={}", utf8_percent_encode(&value, ENCODED));
         self
+    }
+
+    /// Asks only about these sessions, or about all for `None`. The caller must still filter the
+    /// answer, because a very long list is not sent, and older releases ignore `sessions`.
+    #[must_use]
+    pub fn about(self, sessions: Option<&BTreeSet<SessionId>>) -> Self {
+        let Some(ids) = sessions.filter(|ids| ids.len() <= MAX_NAMED_SESSIONS) else { return self };
+        let ids = Vec::from_iter(ids.iter().map(SessionId::to_string));
+        self.with(if ids.len() == 1 { "session" } else { "sessions" }, ids.join(","))
     }
 
     /// Asks for the details that only an authorized caller gets.

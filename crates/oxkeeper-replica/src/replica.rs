@@ -267,6 +267,11 @@ impl Replica {
         master.is_some() && master != self.leader()
     }
 
+    /// Returns the id of the connection that `session` has to this server.
+    pub fn connection_of(&self, session: SessionId) -> Option<u64> {
+        self.connections.current(session).map(|client| client.id)
+    }
+
     /// The part of the server that the connections share with the replica.
     pub fn shared(&self) -> &Arc<Shared> {
         &self.shared

@@ -95,8 +95,10 @@ async fn read(inspector: &Arc<Inspector>, path: &str, limit: usize) -> Result<Qu
     let ensemble = listing::serving(inspector).await?;
     let read = async |client: &_| Queue::read(client, path, limit).await;
     let mut queue = listing::with_session(inspector, &ensemble, path, read).await?;
-    if !queue.contenders.is_empty() {
-        queue.add_connections(&Clients::ask(inspector, &ensemble, &Selection::connections()).await);
+    let owners = queue.owners();
+    if !owners.is_empty() {
+        let wanted = Selection { sessions: Some(owners), ..Selection::connections() };
+        queue.add_connections(&Clients::ask(inspector, &ensemble, &wanted).await);
     }
     Ok(queue)
 }

@@ -24,6 +24,8 @@ pub(super) struct Owners {
     pub sessions: BTreeMap<SessionId, Owner>,
     /// The ephemerals that are not listed.
     pub rest: Rest,
+    /// Whether the owners lack their timeouts, and count only the listed ephemerals.
+    pub lacks_counts: bool,
 }
 
 /// Returns the ids of all open sessions, or `None` if no member lists them.
@@ -102,16 +104,19 @@ async fn in_pages(
     wanted: &Selection,
 ) -> Result<Owners, QueryError> {
     let (mut sessions, mut rest) = (BTreeMap::new(), Rest::default());
-    let command = SESSION_PAGE.request();
-    pages::list(inspector, server, command, (wanted, Range::default()), |id, row| {
-        let owner = Owner {
-            timeout_ms: Some(row.timeout_ms.into()),
-            count: row.ephemerals,
-            paths: Vec::new(),
-        };
-        sessions.insert(id, owner);
-    })
-    .await?;
+    let lacks_counts = wanted.is_by_path();
+    if !lacks_counts {
+        let command = SESSION_PAGE.request();
+        pages::list(inspector, server, command, (wanted, Range::default()), |id, row| {
+            let owner = Owner {
+                timeout_ms: Some(row.timeout_ms.into()),
+                count: row.ephemerals,
+                paths: Vec::new(),
+            };
+            sessions.insert(id, owner);
+        })
+        .await?;
+    }
     if wanted.ephemerals == Detail::List {
         let (command, range) = (EPHEMERAL_PAGE.request(), wanted.range(&wanted.from.ephemerals));
         rest = pages::list(inspector, server, command, (wanted, range), |id, row| {
@@ -125,7 +130,7 @@ async fn in_pages(
         paths.dedup();
         *count = (*count).max(paths.len() as u64);
     }
-    Ok(Owners { sessions, rest })
+    Ok(Owners { sessions, rest, lacks_counts })
 }
 
 fn of_dump(dump: Dump, wanted: &Selection) -> Owners {

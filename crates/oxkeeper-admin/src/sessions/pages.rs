@@ -8,7 +8,7 @@ use super::Selection;
 use crate::answers::{SessionId, session_id};
 use crate::ensemble::{Inspector, QueryError, Server};
 
-/// Up to this many sessions are listed one by one. For more, one listing of all is faster.
+/// The paths of up to this many sessions are listed one by one. For more, one listing is faster.
 const MAX_SEPARATE_SESSIONS: usize = 64;
 
 /// Whether the commands that copy a whole list are worth trying after this error. They are not
@@ -25,6 +25,8 @@ pub(super) struct Range<'a> {
     pub from: Option<&'a str>,
     /// The listing stops after the page that reaches this many rows.
     pub limit: Option<usize>,
+    /// Whether the listing has a row for each path. Otherwise it has one for each session.
+    pub has_paths: bool,
 }
 
 /// The part of a listing that was not read.
@@ -47,10 +49,10 @@ pub(super) async fn list<T: DeserializeOwned>(
     let command = range.path.into_iter().fold(command, |it, path| it.with("path", path));
     let command = range.limit.into_iter().fold(command, |it, limit| it.with("limit", limit));
     let commands = match &wanted.sessions {
-        Some(ids) if ids.len() <= MAX_SEPARATE_SESSIONS => {
+        Some(ids) if range.has_paths && ids.len() <= MAX_SEPARATE_SESSIONS => {
             ids.iter().map(|id| command.clone().with("session", id)).collect()
         }
-        _ => vec![command],
+        ids => vec![command.about(ids.as_ref())],
     };
     let (mut taken, mut hidden) = (0, 0);
     for command in commands {

@@ -34,6 +34,7 @@ pub struct Selection {
     /// Only these sessions.
     pub sessions: Option<BTreeSet<SessionId>>,
     /// List only the ephemeral znodes and the watches at or below this path. All are counted.
+    /// If nothing else selects the sessions, only those in these lists are described.
     pub path: Option<String>,
     /// The ephemeral znodes. Sessions without a connection are found together with them.
     pub ephemerals: Detail,
@@ -64,6 +65,12 @@ impl Selection {
         Selection { path: Some(path.to_owned()), watches: Detail::List, ..Selection::default() }
     }
 
+    /// Whether the lists at `path` decide which sessions are described.
+    pub(super) fn is_by_path(&self) -> bool {
+        let only_lists = self.watches == Detail::List && self.ephemerals != Detail::Count;
+        self.path.is_some() && self.sessions.is_none() && only_lists
+    }
+
     pub(super) fn has_path(&self, path: &str) -> bool {
         self.path.as_deref().is_none_or(|top| contains(top, path))
     }
@@ -77,6 +84,11 @@ impl Selection {
     }
 
     pub(super) fn range<'a>(&'a self, from: &'a Option<String>) -> Range<'a> {
-        Range { path: self.path.as_deref(), from: from.as_deref(), limit: self.limit }
+        Range {
+            path: self.path.as_deref(),
+            from: from.as_deref(),
+            limit: self.limit,
+            has_paths: true,
+        }
     }
 }

@@ -67,18 +67,30 @@ async fn ask(
     }
 }
 
-async fn in_pages(
+/// Counts the watches of each wanted session, if `server` lists in pages.
+pub(super) async fn counts(
     inspector: &Inspector,
     server: &Server,
     wanted: &Selection,
-) -> Result<List, QueryError> {
+) -> Result<BTreeMap<SessionId, u64>, QueryError> {
     let mut counts = BTreeMap::new();
     let command = WATCH_COUNT_PAGE.request();
     pages::list(inspector, server, command, (wanted, Range::default()), |id, row| {
         counts.insert(id, row.watches);
     })
     .await?;
-    let mut list = List { counts: Some(counts), ..List::default() };
+    Ok(counts)
+}
+
+async fn in_pages(
+    inspector: &Inspector,
+    server: &Server,
+    wanted: &Selection,
+) -> Result<List, QueryError> {
+    let mut list = List::default();
+    if !wanted.is_by_path() {
+        list.counts = Some(counts(inspector, server, wanted).await?);
+    }
     if wanted.watches == Detail::List {
         let (server, command) = match authorized(inspector, server).await {
             Ok(server) => (server, WATCH_PAGE.request().authorized()),

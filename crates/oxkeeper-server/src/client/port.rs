@@ -2,7 +2,6 @@
 //!
 //! Source: `docs/spec/client-protocol.md` 2.
 
-use std::collections::HashSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -194,9 +193,14 @@ impl ClientPort {
         clients
     }
 
-    /// Returns the ids of the connections to `secureClientPort`.
-    pub fn secure(&self) -> HashSet<u64> {
-        self.connections.lock().secure().clone()
+    /// Returns the open connection with this id.
+    pub fn client(&self, id: u64) -> Option<Arc<Client>> {
+        self.connections.lock().get(id).cloned()
+    }
+
+    /// Whether `client` is connected to `secureClientPort`.
+    pub fn is_secure(&self, client: &Client) -> bool {
+        self.connections.lock().secure().contains(&client.id)
     }
 
     /// Returns the identities of a caller that presented `chain` to the AdminServer.

@@ -67,6 +67,11 @@ impl Registry {
         self.clients.values()
     }
 
+    /// Returns the connection with this id.
+    pub fn get(&self, id: u64) -> Option<&Arc<Client>> {
+        self.clients.get(&id)
+    }
+
     /// Keeps a connection from being closed as idle. The caller must bound its time instead.
     pub fn exempt_from_idle_limit(&mut self, client: &Client) {
         self.querying.insert(client.id);

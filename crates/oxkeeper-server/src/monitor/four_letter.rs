@@ -144,7 +144,7 @@ pub fn answer(
 fn answer_serving(word: Word, view: &dyn ServerView) -> String {
     match word {
         Word::Conf => format::conf(&view.conf()),
-        Word::Cons => format::connections(&view.connections()),
+        Word::Cons => format::connections(&view.connections(None)),
         Word::Crst => {
             view.reset_connection_statistics();
             "Connection stats reset.\n".to_owned()
@@ -171,7 +171,7 @@ fn answer_serving(word: Word, view: &dyn ServerView) -> String {
             "Server stats reset.\n".to_owned()
         }
         Word::Srvr => format::summary(&view.summary(), None),
-        Word::Stat => format::summary(&view.summary(), Some(&view.connections())),
+        Word::Stat => format::summary(&view.summary(), Some(&view.connections(None))),
         Word::Wchc | Word::Wchp
             if let Some(reason) = view.refuses_watch_list(word == Word::Wchc) =>
         {

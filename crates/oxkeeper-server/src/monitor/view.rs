@@ -1,6 +1,7 @@
 //! Shows the running server to the four-letter words.
 
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -65,6 +66,9 @@ mod waits_for;
 
 /// How long a busy replica may take to answer before the server counts as not serving.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long the replica may take to find the connections of some sessions.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// How often a thread that waits for the replica checks whether the server has ended, in which case
 /// no answer will come.
@@ -270,6 +274,28 @@ impl Inspector {
                 result => return result.ok(),
             }
         }
+    }
+
+    /// Returns the open connections of `sessions`, or all for `None`, in the order of their ids.
+    /// Blocks.
+    pub fn clients_of(
+        &self,
+        port: &ClientPort,
+        sessions: Option<&BTreeSet<SessionId>>,
+    ) -> Vec<Arc<Client>> {
+        let Some(sessions) = sessions else { return port.clients() };
+        let wanted = sessions.clone();
+        let look = move |replica: &Replica, _: &IoHandles| {
+            BTreeSet::from_iter(wanted.into_iter().filter_map(|id| replica.connection_of(id)))
+        };
+        // Only the replica has an index of the sessions. Operators also need an answer while the
+        // replica is busy, so all connections are searched then.
+        let mut clients = match self.ask(LOOKUP_TIMEOUT, look) {
+            Some(ids) => ids.into_iter().filter_map(|id| port.client(id)).collect(),
+            None => port.clients(),
+        };
+        clients.retain(|client| sessions.contains(&client.session()));
+        clients
     }
 
     /// The role in which clients are served, or why they are not; `None`: the replica is busy.
@@ -639,12 +665,12 @@ impl ServerView for View<'_> {
         Environment::gather(self.inspector.config().compat)
     }
 
-    fn connections(&self) -> Vec<Connection> {
+    fn connections(&self, sessions: Option<&BTreeSet<SessionId>>) -> Vec<Connection> {
         let now = self.inspector.clock.now();
         let offset_ms = now.wall_ms - now.mono_ms as i64;
-        let (secure, clients) = (self.port.secure(), self.port.clients());
+        let clients = self.inspector.clients_of(self.port, sessions);
         let connection = |client: &Arc<Client>| Connection {
-            secure: secure.contains(&client.id),
+            secure: self.port.is_secure(client),
             ..self.connection(client, offset_ms)
         };
         clients.iter().map(connection).collect()

@@ -77,7 +77,10 @@ impl ServerView for Sample {
         }
     }
 
-    fn connections(&self) -> Vec<Connection> {
+    fn connections(
+        &self,
+        _: Option<&std::collections::BTreeSet<oxkeeper_proto::SessionId>>,
+    ) -> Vec<Connection> {
         let connection = |remote: &str, interest, n, session: Option<_>| Connection {
             remote: at(remote),
             secure: false,

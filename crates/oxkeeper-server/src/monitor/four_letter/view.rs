@@ -1,5 +1,6 @@
 //! The facts about a server that the four-letter commands and the AdminServer show.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -54,8 +55,8 @@ pub trait ServerView {
     fn serving(&self) -> bool;
     /// For `srvr`, `stat`, `mntr`, `isro`.
     fn summary(&self) -> Summary;
-    /// Client connections, this one included; for `stat` and `cons`.
-    fn connections(&self) -> Vec<Connection>;
+    /// Client connections, this one included; for `stat` and `cons`. With `sessions`, only theirs.
+    fn connections(&self, sessions: Option<&BTreeSet<SessionId>>) -> Vec<Connection>;
     /// For `conf`.
     fn conf(&self) -> Conf<'_>;
     /// Metrics in the order to print, without the `zk_` of their names; for `mntr`.

@@ -1,6 +1,7 @@
 //! The command `activity`: the traffic since the start by operation, top-level znode, session and
 //! host. It reads only counters. Source: `docs/spec/operations.md` 3.6.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 use super::json::Rows;
 use super::queries::{QueryError, Server, blocking};
 use super::show::Query;
-use super::watchers::session_parameter;
+use super::watchers::sessions_parameter;
 
 /// The number of connections whose watches and ephemerals are counted under one hold of the locks.
 const COUNTED_AT_ONCE: usize = 1024;
@@ -48,14 +49,16 @@ struct Connection {
 
 /// Answers the command. Only an authorized caller gets identities and the paths of herds.
 pub(super) async fn answer(server: Server, query: Query) -> Result<Activity, QueryError> {
-    let session = session_parameter(&query)?;
-    blocking(move || gather(&server, session)).await
+    let sessions = sessions_parameter(&query)?;
+    blocking(move || gather(&server, sessions.as_ref())).await
 }
 
-fn gather(server: &Server, session: Option<SessionId>) -> Activity {
+fn gather(server: &Server, sessions: Option<&BTreeSet<SessionId>>) -> Activity {
     let Shared { activity, usage, .. } = &*server.port.shared;
     // This brings the hosts up to date, so it comes first.
-    let clients = connections(server, session);
+    let clients = connections(server, sessions);
+    // The tables of hosts, herds and closed writers describe other clients than the selected ones.
+    let rows = if sessions.is_some() { 0 } else { usize::MAX };
     let (hosts, herds) = (usage.hosts(), usage.herds());
     let operations = activity.operations().filter(|(_, count)| *count > 0);
     let operation = |(name, count): (&str, u64)| {
@@ -73,21 +76,27 @@ fn gather(server: &Server, session: Option<SessionId>) -> Activity {
         hidden_paths: NonZeroUsize::new(hidden.len()),
         clients: Rows(clients, if server.is_authorized { client_with_identities } else { client }),
         errors: errors(&usage.failures()),
-        hosts: Rows(hosts.iter().map(|(serial, ip, it)| (serial, *ip, it.clone())).collect(), host),
+        hosts: Rows(
+            hosts.iter().take(rows).map(|(serial, ip, it)| (serial, *ip, it.clone())).collect(),
+            host,
+        ),
         dropped_hosts: hosts.dropped(),
         herds: Rows(
-            herds.iter().map(|(serial, _, it)| (serial, it.clone())).collect(),
+            herds.iter().take(rows).map(|(serial, _, it)| (serial, it.clone())).collect(),
             if server.is_authorized { herd_with_path } else { herd },
         ),
         dropped_herds: herds.dropped(),
-        closed_writers: Rows(usage.closed_writers(), |(id, address)| session_at(*id, *address)),
+        closed_writers: Rows(
+            usage.closed_writers().into_iter().take(rows).collect(),
+            |(id, address)| session_at(*id, *address),
+        ),
     }
 }
 
-fn connections(server: &Server, session: Option<SessionId>) -> Vec<Connection> {
+fn connections(server: &Server, sessions: Option<&BTreeSet<SessionId>>) -> Vec<Connection> {
     let shared = &server.port.shared;
-    let mut clients = server.port.clients();
-    clients.retain(|it| it.session() != 0 && session.is_none_or(|id| id == it.session()));
+    let mut clients = server.inspector.clients_of(&server.port, sessions);
+    clients.retain(|it| it.session() != 0);
     let report = |client: Arc<Client>| Connection {
         traffic: client.report_usage(shared),
         client,

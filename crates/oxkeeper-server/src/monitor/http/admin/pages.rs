@@ -4,7 +4,7 @@
 //! An entry that exists during the whole listing appears exactly once.
 //! Source: `docs/spec/operations.md` 3.7.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use oxkeeper_api::queries::answers::{Ephemeral, Page as Listed, Row, Session, Watch, WatchCount};
 use oxkeeper_proto::SessionId;
@@ -14,7 +14,7 @@ use oxkeeper_state::watch::{ListedWatch, Modes, WatcherId};
 
 use super::queries::{PAUSE, QueryError, Server, blocking, number};
 use super::show::Query;
-use super::watchers::session_parameter;
+use super::watchers::sessions_parameter;
 
 /// The number of entries that one step visits under the locks.
 const STEP: usize = 1024;
@@ -30,7 +30,7 @@ type Cursor = u128;
 
 /// The parameters that all listings have.
 struct Wanted {
-    session: Option<SessionId>,
+    sessions: Option<BTreeSet<SessionId>>,
     top: Option<String>,
     from: Option<Cursor>,
     limit: usize,
@@ -40,7 +40,7 @@ impl Wanted {
     fn of(query: &Query) -> Result<Wanted, QueryError> {
         let from = number(query, "from", 0..=Cursor::MAX, 0)?;
         Ok(Wanted {
-            session: session_parameter(query)?,
+            sessions: sessions_parameter(query)?,
             top: query.get("path").cloned(),
             from: query.contains_key("from").then_some(from),
             limit: number(query, "limit", 1..=usize::MAX, MAX_ROWS)?.min(MAX_ROWS),
@@ -48,13 +48,18 @@ impl Wanted {
     }
 
     fn has(&self, session: SessionId) -> bool {
-        self.session.is_none_or(|wanted| wanted == session)
+        self.sessions.as_ref().is_none_or(|wanted| wanted.contains(&session))
+    }
+
+    fn only_session(&self) -> Option<SessionId> {
+        self.sessions.as_ref().filter(|ids| ids.len() == 1)?.first().copied()
     }
 
     /// The wanted connections with their sessions.
     fn connections(&self, server: &Server) -> BTreeMap<WatcherId, SessionId> {
-        let all = server.port.clients().into_iter().map(|client| (client.id, client.session()));
-        all.filter(|(_, session)| *session != 0 && self.has(*session)).collect()
+        let clients = server.inspector.clients_of(&server.port, self.sessions.as_ref());
+        let all = clients.iter().map(|client| (client.id, client.session()));
+        all.filter(|(_, session)| *session != 0).collect()
     }
 
     /// Fills an answer. `step` gets a cursor and a budget, and takes the locks. It returns `None`
@@ -67,7 +72,8 @@ impl Wanted {
         let (mut rows, mut next, mut bytes, mut hidden_paths) = (Vec::new(), self.from, 0, None);
         for _ in 0..MAX_STEPS {
             // If most entries do not match or are hidden, short steps make little progress.
-            let is_sparse = self.top.is_some() || hidden_paths.is_some();
+            let has_several = self.sessions.as_ref().is_some_and(|ids| 1 < ids.len());
+            let is_sparse = self.top.is_some() || has_several || hidden_paths.is_some();
             let budget = if is_sparse { STEP } else { STEP.min(self.limit - rows.len()) };
             let page = step(next, budget);
             for (session, item) in page.items.into_iter().filter(|(id, _)| self.has(*id)) {
@@ -96,9 +102,17 @@ pub(super) async fn sessions(server: Server, query: Query) -> Result<Listed<Sess
             |_| 0,
             |from, budget| {
                 let state = server.port.shared.state.read();
-                let page = match wanted.session {
-                    Some(id) => Page { next: None, ..state.sessions_page(Some(id), 1) },
-                    None => state.sessions_page(from.map(|it| it as SessionId), budget),
+                let from = from.map(|it| it as SessionId);
+                let page = match &wanted.sessions {
+                    Some(ids) => {
+                        let mut rest = ids.range(from.unwrap_or(SessionId::MIN)..).copied();
+                        let find = |id| {
+                            state.sessions_page(Some(id), 1).items.pop().filter(|it| it.0 == id)
+                        };
+                        let items = rest.by_ref().take(budget).filter_map(find).collect();
+                        Page { items, next: rest.next() }
+                    }
+                    None => state.sessions_page(from, budget),
                 };
                 let row = |(id, timeout_ms)| {
                     let ephemerals = state.ephemerals_count_of(id) as u64;
@@ -122,7 +136,8 @@ pub(super) async fn ephemerals(
     let encode = |it: EphemeralCursor| {
         Cursor::from(it.session.cast_unsigned()) << 32 | Cursor::from(it.slot)
     };
-    let first = wanted.session.map(|session| EphemeralCursor { session, slot: 0 });
+    let first = wanted.sessions.as_ref().and_then(BTreeSet::first);
+    let first = first.map(|&session| EphemeralCursor { session, slot: 0 });
     blocking(move || {
         wanted.fill(
             |it: &Ephemeral| it.path.len(),
@@ -135,9 +150,12 @@ pub(super) async fn ephemerals(
                 let row = |(id, path): (_, String)| {
                     (id, visibility.shows(&path).then_some(Ephemeral { path }))
                 };
+                let precedes_wanted = |next: &EphemeralCursor| {
+                    wanted.sessions.as_ref().is_none_or(|ids| Some(&next.session) <= ids.last())
+                };
                 Page {
                     items: items.into_iter().map(row).collect(),
-                    next: next.filter(|next| wanted.has(next.session)).map(encode),
+                    next: next.filter(precedes_wanted).map(encode),
                 }
             },
         )
@@ -173,7 +191,8 @@ pub(super) async fn watch_counts(
 pub(super) async fn watches(server: Server, query: Query) -> Result<Listed<Watch>, QueryError> {
     let wanted = Wanted::of(&query)?;
     blocking(move || {
-        let (shared, connections) = (&server.port.shared, wanted.connections(&server));
+        let shared = &server.port.shared;
+        let only = wanted.only_session().map(|_| wanted.connections(&server).into_keys().last());
         let listed = wanted.fill(
             |it: &Watch| it.path.len(),
             |from, budget| {
@@ -181,10 +200,10 @@ pub(super) async fn watches(server: Server, query: Query) -> Result<Listed<Watch
                 // The replica locks the watches once for each transaction. The state's lock keeps
                 // this listing from getting a step in between every two transactions of a batch.
                 let (state, table) = (shared.state.read(), shared.watches.lock());
-                let page = match (wanted.session, connections.keys().next_back()) {
-                    (_, None) => Page { items: Vec::new(), next: None },
-                    (Some(_), Some(newest)) => table.watches_page_of(*newest, top, from, budget),
-                    (None, _) => table.watches_page(top, from, budget),
+                let page = match only {
+                    Some(None) => Page { items: Vec::new(), next: None },
+                    Some(Some(newest)) => table.watches_page_of(newest, top, from, budget),
+                    None => table.watches_page(top, from, budget),
                 };
                 drop(table);
                 let mut visibility = server.visibility(&state);
@@ -194,7 +213,8 @@ pub(super) async fn watches(server: Server, query: Query) -> Result<Listed<Watch
                 for (ListedWatch { watcher, path, modes }, is_shown) in
                     page.items.into_iter().zip(shown)
                 {
-                    let Some(&session) = connections.get(&watcher) else { continue };
+                    let session = server.port.client(watcher).map(|client| client.session());
+                    let Some(session) = session.filter(|id| *id != 0) else { continue };
                     let row =
                         |kind| (session, is_shown.then(|| Watch { path: path.clone(), kind }));
                     if server.is_authorized {

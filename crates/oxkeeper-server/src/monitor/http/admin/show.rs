@@ -2,7 +2,7 @@
 //!
 //! Source: `docs/spec/operations.md` 3.3, 3.6.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use oxkeeper_proto::SessionId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, PeerAddress, Role};
@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 use super::json::{Rows, number};
 use super::queries::{Render, render};
-use super::watchers::session_parameter;
+use super::watchers::sessions_parameter;
 use crate::config::ServerConfig;
 use crate::monitor::four_letter::{Connection, ConnectionSession, Mode, ServerView, absolute};
 use crate::monitor::metrics::{self, Number, real};
@@ -97,12 +97,12 @@ fn connection(connection: &Connection, full: bool) -> Value {
     shown.into()
 }
 
-/// Adds the connections of both ports to `head`, or only the connections of `session`.
+/// Adds the connections of both ports to `head`, or only the connections of `sessions`.
 fn with_connections(
     view: &dyn ServerView,
     head: Fields,
     full: bool,
-    session: Option<SessionId>,
+    sessions: Option<BTreeSet<SessionId>>,
 ) -> Render {
     #[derive(Serialize)]
     struct Ports<T> {
@@ -111,15 +111,14 @@ fn with_connections(
         connections: T,
         secure_connections: T,
     }
-    let mut plain = view.connections();
-    plain.retain(|it| session.is_none() || it.session.as_ref().map(|it| it.id) == session);
+    let mut plain = view.connections(sessions.as_ref());
     let secure = plain.extract_if(.., |it| it.secure).collect();
     let show = move |one: &Connection| connection(one, full);
     render(Ports { head, connections: Rows(plain, show), secure_connections: Rows(secure, show) })
 }
 
 pub(super) fn connections(view: &dyn ServerView, query: &Query) -> Render {
-    with_connections(view, Fields::new(), true, session_parameter(query).ok().flatten())
+    with_connections(view, Fields::new(), true, sessions_parameter(query).ok().flatten())
 }
 
 pub(super) fn directories(view: &dyn ServerView, _: &Query) -> Fields {

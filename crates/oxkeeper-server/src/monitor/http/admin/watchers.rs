@@ -3,6 +3,8 @@
 //! The watches are searched one page at a time. The answer therefore has every watch that exists
 //! from its start to its end, and may have those that come or go meanwhile.
 
+use std::collections::BTreeSet;
+
 use axum::http::StatusCode;
 use oxkeeper_api::queries::answers;
 use oxkeeper_api::queries::answers::Watchers;
@@ -21,14 +23,14 @@ const MAX_LISTED: usize = 100_000;
 /// Answers `GET /commands/watchers` and the `oxsu` query of that name. The caller is authorized.
 /// Dropping the future ends the search.
 pub(super) async fn answer(server: Server, query: Query) -> Result<Watchers, QueryError> {
-    let (top, session) = (path_parameter(&query)?.map(str::to_owned), session_parameter(&query)?);
+    let (top, sessions) = (path_parameter(&query)?.map(str::to_owned), sessions_parameter(&query)?);
     let limit = number(&query, "limit", 0..=1_000_000, 10_000)?.min(MAX_LISTED);
 
-    let port = server.port.clone();
+    let Server { port, inspector, .. } = server.clone();
     let begin = move || {
-        let connections = port.clients().into_iter().map(|client| (client.id, client.session()));
-        let wanted = connections.filter(|(_, of)| *of != 0 && session.is_none_or(|it| it == *of));
-        WatchSearch::new(top.as_deref(), wanted, limit)
+        let clients = inspector.clients_of(&port, sessions.as_ref());
+        let connections = clients.iter().map(|client| (client.id, client.session()));
+        WatchSearch::new(top.as_deref(), connections.filter(|(_, session)| *session != 0), limit)
     };
     let steps = in_steps(&server, blocking(begin).await?, |search, server| {
         let shared = &server.port.shared;
@@ -51,16 +53,29 @@ pub(super) async fn answer(server: Server, query: Query) -> Result<Watchers, Que
     blocking(finish).await
 }
 
-/// Returns the parameter `session`, which is hexadecimal after `0x`, and otherwise decimal.
-pub(super) fn session_parameter(query: &Query) -> Result<Option<SessionId>, QueryError> {
-    let Some(text) = query.get("session") else { return Ok(None) };
-    let session = match text.strip_prefix("0x") {
-        // The sessions of a server with an id above 127 are negative.
-        Some(digits) => u64::from_str_radix(digits, 16).map(u64::cast_signed),
-        None => text.parse(),
+/// Returns the sessions of the parameter `session`, or else of the comma-separated `sessions`.
+pub(super) fn sessions_parameter(query: &Query) -> Result<Option<BTreeSet<SessionId>>, QueryError> {
+    let ids = match (query.get("session"), query.get("sessions")) {
+        (Some(one), _) => {
+            session_id(one).map(|id| [id].into()).ok_or("`session` must be a session id")
+        }
+        (None, Some(list)) => {
+            let ids: Option<_> = list.split_terminator(',').map(session_id).collect();
+            ids.ok_or("`sessions` must be a comma-separated list of session ids")
+        }
+        (None, None) => return Ok(None),
     };
-    session.map(Some).map_err(|_| {
-        let text = "The parameter `session` must be a session id, such as 0x100000a3c2f0001";
+    ids.map(Some).map_err(|rule| {
+        let text = format!("The parameter {rule}, such as 0x100000a3c2f0001");
         QueryError::new(StatusCode::BAD_REQUEST, text)
     })
+}
+
+/// Parses an id, which is hexadecimal after `0x`, and otherwise decimal.
+fn session_id(text: &str) -> Option<SessionId> {
+    match text.strip_prefix("0x") {
+        // The sessions of a server with an id above 127 are negative.
+        Some(digits) => u64::from_str_radix(digits, 16).map(u64::cast_signed).ok(),
+        None => text.parse().ok(),
+    }
 }
