@@ -88,8 +88,8 @@ def test_leaves_need_no_request_of_their_own(pair):
     du = pair.counts("du", "/few")
     assert du["exists"] == 1 and "get_children" not in du
     export = pair.counts("export", "/few")
-    # One further getACL asks whether the server shows the types of znodes.
-    assert (export["list_with_data"], export["get_acl"]) == (8, 9) and export["get_data"] <= 2
+    # No list has ACLs. One further getACL asks whether the server shows the types of znodes.
+    assert (export["get_data"], export["get_acl"]) == (8, 9) and "exists" not in export
     deleted = pair.counts("deleteall", "/few")
     assert deleted["remove_recursive"] == 1 and "delete" not in deleted
     assert pair.run("deleteall", "/few").returncode == 1

@@ -3,6 +3,7 @@
 mod edit;
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -11,6 +12,9 @@ use oxkeeper_state::acl;
 use oxkeeper_state::auth::AuthSettings;
 
 pub use self::edit::{Edit, Removal};
+
+/// An ACL that lets only the super user access a znode.
+pub static CLOSED_ACL: LazyLock<[Acl; 1]> = LazyLock::new(|| [Acl::new(0, "world", "anyone")]);
 
 const LETTERS: [(char, i32); 5] = [
     ('c', perms::CREATE),

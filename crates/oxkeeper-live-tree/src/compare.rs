@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
+use oxkeeper_client::{Acl, Error, ErrorCode, Stat};
 use oxkeeper_data_files::compare::{
     Fingerprint as Hashes, Fingerprinter, Part, differences, is_quota_usage,
 };
@@ -19,11 +19,11 @@ use oxkeeper_state::{NodeId, State};
 
 use crate::acl::normalized;
 use crate::keeper::{Quirks, is_ephemeral};
+use crate::link::{Remote, cause};
 use crate::path::is_system;
+use crate::walk::{Options, Znode};
 use oxkeeper_common::join_all;
 
-/// Requests on their way at once, to each server.
-const WINDOW: usize = 1024;
 /// What seems to differ is read again so often, and after such a pause.
 const LOOKS: usize = 15;
 const PAUSE: Duration = Duration::from_millis(200);
@@ -86,7 +86,7 @@ type Fingerprints = Vec<(Box<str>, Fingerprint)>;
 #[derive(Clone)]
 pub enum Side {
     /// Of the server that this session is with.
-    Live(Client),
+    Live(Remote),
     /// Of a data directory.
     Offline(Arc<State>),
 }
@@ -176,7 +176,7 @@ async fn with_hashers(sides: &[Side], hasher: &Hasher) -> Result<Vec<(Side, Hash
     let mut all = Vec::new();
     for side in sides {
         let quirks = match side {
-            Side::Live(client) => Quirks::of_server(client).await?,
+            Side::Live(remote) => Quirks::of(&remote.link()).await.map_err(cause)?,
             Side::Offline(state) => Quirks::of_state(state),
         };
         let is_copy = hasher.depth == Depth::Copied && !all.is_empty();
@@ -249,12 +249,6 @@ async fn look_at(sides: &[(Side, Hasher)], paths: Vec<String>) -> Result<Vec<Row
     Ok((0..paths.len()).map(row).collect())
 }
 
-/// A znode that was asked for.
-struct Asked {
-    data: Reply<(Option<Vec<u8>>, Stat)>,
-    acl: Option<Reply<(Vec<Acl>, Stat)>>,
-}
-
 impl Hasher {
     /// Returns a hasher with a random hash key.
     pub fn new(depth: Depth) -> Hasher {
@@ -312,49 +306,25 @@ impl Hasher {
         self.depth != Depth::Copied || !is_ephemeral(stat)
     }
 
-    fn ask(&self, client: &Client, path: &str) -> Asked {
-        let acl = self.wants_acl().then(|| client.get_acl(path));
-        Asked { data: client.get_data(path, false), acl }
+    /// The options of a walk that reads what [`Hasher::live`] needs.
+    fn options(&self) -> Options {
+        let skipped = self.quirks.skipped.clone();
+        Options { acl: self.wants_acl(), skipped, verb: "", ..Options::DATA }
     }
 
-    /// The znode and how many children it has; none if it is not there.
-    async fn take(
-        &self,
-        client: &Client,
-        path: &str,
-        asked: Asked,
-    ) -> Result<Option<(Fingerprint, i32)>, Error> {
-        if self.quirks.skips(path) {
-            return Ok(None);
-        }
-        let acl = match asked.acl {
-            Some(acl) => match acl.await {
-                Err(Error::Refused(ErrorCode::NoNode)) => return Ok(None),
-                Err(Error::Refused(ErrorCode::NoAuth)) => Vec::new(),
-                acl => normalized(acl?.0),
-            },
-            None => Vec::new(),
+    /// Returns `None` if the znode is missing, or does not count.
+    fn live(&self, znode: Znode) -> Result<Option<Fingerprint>, Error> {
+        let data = match znode.error {
+            _ if self.quirks.skips(&znode.path) => return Ok(None),
+            None => Some(znode.data.as_deref()),
+            Some(Error::Refused(ErrorCode::NoAuth)) => None,
+            Some(Error::Refused(ErrorCode::NoNode)) => return Ok(None),
+            Some(error) => return Err(error),
         };
-        let (data, stat) = match asked.data.await {
-            Ok((data, stat)) => (Some(data), stat),
-            Err(Error::Refused(ErrorCode::NoNode)) => return Ok(None),
-            // Only some releases show the stat of such a znode, and one ensemble may mix them.
-            Err(Error::Refused(ErrorCode::NoAuth)) if self.depth == Depth::Exact => {
-                (None, Stat::default())
-            }
-            Err(Error::Refused(ErrorCode::NoAuth)) => match client.exists(path, false).await {
-                Ok(Some(stat)) => (None, stat),
-                Ok(None) => return Ok(None),
-                Err(Error::Refused(ErrorCode::NoAuth)) => (None, Stat::default()),
-                Err(error) => return Err(error),
-            },
-            Err(error) => return Err(error),
-        };
-        if !self.wants_it(&stat) {
-            return Ok(None);
-        }
-        let data = data.as_ref().map(Option::as_deref);
-        Ok(Some((self.hash(path, data, &stat, &acl), stat.num_children)))
+        // Only some releases show the stat of a hidden znode, and one ensemble may mix them.
+        let stat = znode.stat.filter(|_| data.is_some() || self.depth != Depth::Exact);
+        let (stat, acl) = (stat.unwrap_or_default(), znode.acl.map(normalized).unwrap_or_default());
+        Ok(self.wants_it(&stat).then(|| self.hash(&znode.path, data, &stat, &acl)))
     }
 
     fn offline(&self, state: &State, path: &str, node: NodeId) -> Option<Fingerprint> {

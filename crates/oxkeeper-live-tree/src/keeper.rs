@@ -10,6 +10,7 @@ use oxkeeper_state::State;
 use oxkeeper_state::owner::CONTAINER_OWNER;
 
 use crate::counter::next_sequence;
+use crate::link::{Failed, Link};
 use crate::path::contains;
 
 /// The children of `/keeper` that make ClickHouse send Keeper's own operations.
@@ -32,21 +33,26 @@ pub struct Quirks {
 
 impl Quirks {
     /// Examines a server. It sends only reads that every server knows.
-    pub async fn of_server(client: &Client) -> Result<Quirks, Error> {
-        let mut quirks = match client.exists(ROOT, false).await? {
-            Some(stat) => {
-                let names = unless_refused(client.get_children(ROOT, false).await)?;
-                Quirks::of_keeper_znode(&stat, &names.unwrap_or_default())
-            }
-            None => Quirks::default(),
-        };
+    pub async fn of(link: &Link<'_>) -> Result<Quirks, Failed> {
+        link.retry(ROOT, || Quirks::of_server(link.client)).await
+    }
+
+    async fn of_server(client: &Client) -> Result<Quirks, Error> {
+        let (stat, root_acl) = (client.exists(ROOT, false), client.get_acl("/"));
         // These see past a chroot. Oxkeeper answers only getData for such paths, not exists.
-        let above = stat_above_chroot(client, ROOT).await?;
-        let root_acl = unless_refused(client.get_acl("/").await)?;
+        let (above, flags, version) = tokio::try_join!(
+            stat_above_chroot(client, ROOT),
+            stat_above_chroot(client, FEATURE_FLAGS),
+            stat_above_chroot(client, API_VERSION)
+        )?;
+        let mut quirks = Quirks::default();
+        if let Some(stat) = stat.await? {
+            let names = unless_refused(client.get_children(ROOT, false).await)?;
+            quirks = Quirks::of_keeper_znode(&stat, &names.unwrap_or_default());
+        }
         quirks.is_keeper = above.is_some_and(|stat| stat.czxid == 0)
-            || root_acl.is_some_and(|(acl, _)| acl.is_empty())
-            || stat_above_chroot(client, FEATURE_FLAGS).await?.is_some()
-            || stat_above_chroot(client, API_VERSION).await?.is_some();
+            || unless_refused(root_acl.await)?.is_some_and(|(acl, _)| acl.is_empty())
+            || flags.or(version).is_some();
         Ok(quirks)
     }
 
@@ -110,7 +116,7 @@ async fn stat_above_chroot(client: &Client, path: &str) -> Result<Option<Stat>, 
 }
 
 /// Returns `None` if the znode is absent or may not be read.
-pub(crate) fn unless_refused<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
+fn unless_refused<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
     match answer {
         Err(Error::Refused(ErrorCode::NoNode | ErrorCode::NoAuth)) => Ok(None),
         answer => answer.map(Some),

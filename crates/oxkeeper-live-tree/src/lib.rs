@@ -1,28 +1,36 @@
 //! Walks, compares and writes the trees of running servers: Oxkeeper, Apache ZooKeeper and
 //! ClickHouse Keeper. The crate prints nothing. It is internal, so its API may change at any time.
 //!
-//! | module | job | at a refused znode | at a lost connection |
-//! |---|---|---|---|
-//! | [`bulk`] | lists, reads, imports and deletes subtrees | continues | repeats the request |
-//! | [`compare`] | compares trees that may be changing | compares its stat | fails |
-//! | [`mirror`] | copies a tree and follows its changes | continues | fails |
-//! | [`paced`] | measures and searches a subtree within limits | continues | stops |
-//! | [`restore`] | plans a restore, and applies it in multis | stops | plans again |
+//! Every read of a subtree is a [`walk::Walk`], and every series of writes goes through a
+//! [`write::Writer`]. Both pipeline their requests, go on at a refused znode, and continue after a
+//! lost connection as their [`link::Link`] allows. The jobs only decide what to do with each znode:
 //!
-//! The other modules are the parts that these five share.
+//! | module | job |
+//! |---|---|
+//! | [`compare`] | compares trees that may be changing |
+//! | [`delete`], [`prune`] | delete a subtree, or its old and empty znodes |
+//! | [`import`] | writes the znodes of an export |
+//! | [`mirror`] | copies a tree and follows its changes |
+//! | [`paced`] | measures and searches a subtree within limits |
+//! | [`protect`] | changes the ACLs of a subtree |
+//! | [`restore`] | plans a restore, and applies it in multis that check versions |
 
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
 
 pub mod acl;
-pub mod bulk;
 pub mod compare;
 mod counter;
+pub mod delete;
+pub mod import;
 pub mod keeper;
+pub mod link;
 pub mod lockdown;
 pub mod mirror;
 pub mod paced;
 pub mod path;
-mod pipeline;
+pub mod protect;
+pub mod prune;
 pub mod quota;
-pub mod request;
 pub mod restore;
+pub mod walk;
+pub mod write;

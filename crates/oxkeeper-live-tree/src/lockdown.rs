@@ -9,12 +9,28 @@ use oxkeeper_proto::client::OPEN_UNSAFE;
 use oxkeeper_proto::lockdown::{copy_of, has_marker, is_declared_top, is_open};
 
 use crate::acl::{hides_digest, is_alike};
+use crate::link::{Failed, Link};
+use crate::path::line;
+use crate::walk::{Options, Walk};
 
 /// The ACL that new children of a znode inherit, if they inherit any.
 #[derive(Clone, Debug, Default)]
 pub struct Inherited(Option<Arc<[Acl]>>);
 
 impl Inherited {
+    /// What a znode at `path` inherits, as far as this session may read the ACLs above it.
+    pub async fn at(link: &Link<'_>, path: &str) -> Result<Inherited, Failed> {
+        let above = line(path).filter(|above| *above != path).map(str::to_owned).collect();
+        let options = Options { verb: "Checking", ..Options::ACLS.only_tops() };
+        let (mut walk, mut inherited) = (Walk::of_all(link, above, options), Inherited::default());
+        while let Some(znode) = walk.next_any().await? {
+            if let Some(acl) = znode.acl {
+                inherited = inherited.below(&acl);
+            }
+        }
+        Ok(inherited)
+    }
+
     /// What the children of a znode with `acl` inherit, if that znode's siblings inherit `self`.
     #[must_use]
     pub fn below(&self, acl: &[Acl]) -> Inherited {

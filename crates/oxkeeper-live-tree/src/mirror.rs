@@ -11,18 +11,18 @@ mod write;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use oxkeeper_client::{Acl, Client, Error, ErrorCode, Event, EventKind, State};
+use oxkeeper_client::{Acl, Error, ErrorCode, Event, EventKind, Stat, State};
 use oxkeeper_proto::lockdown::has_marker;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::acl::{hides_digest, normalized};
 use crate::compare::{Depth, Hasher, Side, compare};
 use crate::keeper::{Quirks, is_ephemeral};
-use crate::path::{is_system, join, parent};
-use crate::request::{self, Content, Sent, is_disconnected};
+use crate::link::{Failed, Link, Remote, cause, is_interruption};
+use crate::path::{contains, is_system, join, line, parent};
+use crate::walk::{self, Pair, Walk, Znode, depth_first};
+use crate::write::Writer;
 
-/// Requests on their way at once.
-const WINDOW: usize = 1024;
 /// The time between two reports of [`Progress::Copying`].
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The import fails when the same znodes still differ after being copied again this many times.
@@ -46,8 +46,6 @@ pub enum Progress {
     Copying {
         /// The number of znodes written so far.
         copied: usize,
-        /// The number of znodes that are known to need a look.
-        pending: usize,
     },
     /// Everything is copied, and the import now follows the changes.
     CaughtUp {
@@ -76,24 +74,25 @@ pub enum Outcome {
 ///
 /// # Errors
 ///
-/// Fails if a connection or session is lost. Another call continues the copy.
+/// Fails if a connection stays lost, or if a session has ended. Another call continues the copy.
 pub async fn import(
-    source: &Client,
-    target: &Client,
+    source: &Remote,
+    target: &Remote,
     options: Options,
-    progress: &mut impl FnMut(Progress),
+    progress: &mut dyn FnMut(Progress),
 ) -> Result<Outcome, Error> {
-    let mut copy = Copy::begin(source, target, options).await?;
+    let mut copy =
+        Copy::begin(source.link(), target.link(), options, progress).await.map_err(cause)?;
     let (mut differing, mut repeats) = (Vec::new(), 0);
     loop {
-        copy.follow(options.quiet, progress).await?;
+        copy.follow(options.quiet).await.map_err(cause)?;
         if !copy.locked.is_empty() {
             return Ok(Outcome::LockedDown(copy.locked));
         }
-        copy.raise_counters().await?;
+        copy.raise_counters().await.map_err(cause)?;
         // The root comes last, because its ACL may forbid the other writes.
         copy.changed.insert("/".to_owned());
-        copy.carry().await?;
+        copy.carry_changed().await.map_err(cause)?;
         let sides = [Side::Live(source.clone()), Side::Live(target.clone())];
         let hasher = Hasher::new(Depth::Copied).with_max_version(options.max_version);
         let compared = compare(&sides, &hasher).await?;
@@ -101,8 +100,8 @@ pub async fn import(
             return Ok(Outcome::Refused(copy.refused));
         }
         // The comparison misses a change to a znode that it had read already.
-        source.sync("/").await?;
-        copy.hear_pending()?;
+        copy.source.sync().await.map_err(cause)?;
+        copy.hear_pending().map_err(cause)?;
         if compared.differences.is_empty() && compared.busy.is_empty() && copy.is_even() {
             return Ok(Outcome::Equal { znodes: compared.znodes });
         }
@@ -113,14 +112,22 @@ pub async fn import(
             return Ok(Outcome::Unequal(paths));
         }
         differing.clone_from(&paths);
-        copy.change(paths);
-        copy.change(compared.busy);
+        copy.subtrees.extend(paths.into_iter().chain(compared.busy));
     }
 }
 
+/// A znode that can be copied.
+struct Content {
+    data: Option<Vec<u8>>,
+    stat: Stat,
+    acl: Vec<Acl>,
+}
+
 struct Copy<'a> {
-    source: &'a Client,
-    target: &'a Client,
+    source: Link<'a>,
+    target: Link<'a>,
+    writer: Writer<'a>,
+    progress: &'a mut dyn FnMut(Progress),
     /// The quirks of the source and of the target.
     quirks: Quirks,
     target_quirks: Quirks,
@@ -131,8 +138,13 @@ struct Copy<'a> {
     watches_each: bool,
     /// Znodes that may differ.
     changed: BTreeSet<String>,
-    /// Znodes whose children may be others. True: look at all that is below, too.
-    listed: BTreeMap<String, bool>,
+    /// Znodes whose children may be others.
+    listed: BTreeSet<String>,
+    /// The tops of the subtrees that may differ anywhere.
+    subtrees: BTreeSet<String>,
+    /// The subtrees that are deleted from the target at the end of the current walk, and whether
+    /// each is then copied again.
+    doomed: BTreeMap<String, bool>,
     /// What the target does not take, and why.
     refused: BTreeMap<String, Error>,
     /// Parents, whose sequence numbers count.
@@ -141,39 +153,39 @@ struct Copy<'a> {
     marked: BTreeSet<String>,
     /// The znodes that have it only on the target. The import ends when it finds one.
     locked: BTreeSet<String>,
-    /// The writes in flight, each with the znode that it is for.
-    sent: Vec<(String, Sent)>,
-    /// The number of operations in the multis among them.
-    repeated_in_flight: usize,
-    /// Whether the import has given its session at the target an identity.
-    has_own_user: bool,
+    /// Whether the session at the target is known to have an identity.
+    has_identity: bool,
     copied: usize,
     last_progress: Instant,
 }
 
 impl<'a> Copy<'a> {
     async fn begin(
-        source: &'a Client,
-        target: &'a Client,
+        source: Link<'a>,
+        target: Link<'a>,
         options: Options,
-    ) -> Result<Copy<'a>, Error> {
-        let events = source.events();
-        let quirks = Quirks::of_server(source).await?;
-        let target_quirks = Quirks::of_server(target).await?.of_stored_znodes();
+        progress: &'a mut dyn FnMut(Progress),
+    ) -> Result<Copy<'a>, Failed> {
+        let events = source.client.events();
+        let quirks = Quirks::of(&source).await?;
+        let target_quirks = Quirks::of(&target).await?.of_stored_znodes();
         // An older Keeper ends the session at a recursive watch. A newer one may report the path of
         // the watch in place of the changed znode.
         let watches_each = options.watch_each
             || quirks.is_keeper
-            || match source.add_watch("/", true).await {
+            || match source.retry("/", || source.client.add_watch("/", true)).await {
                 Ok(()) => false,
-                Err(error) if is_disconnected(&error) => return Err(error),
+                Err(failed) if is_interruption(&failed.1) => return Err(failed),
                 Err(_) => true,
             };
-        let listed = BTreeMap::from([("/".to_owned(), true)]);
         // The root is copied last, but its children need to know its marker.
         let (mut marked, mut locked) = (BTreeSet::new(), BTreeSet::new());
-        for (side, found) in [(source, &mut marked), (target, &mut locked)] {
-            if side.get_acl("/").await.is_ok_and(|(acl, _)| has_marker(&acl)) {
+        for (side, found) in [(&source, &mut marked), (&target, &mut locked)] {
+            if side
+                .retry("/", || side.client.get_acl("/"))
+                .await
+                .is_ok_and(|(acl, _)| has_marker(&acl))
+            {
                 found.insert("/".to_owned());
             }
         }
@@ -182,37 +194,28 @@ impl<'a> Copy<'a> {
             marked,
             locked,
             source,
+            writer: Writer::new(&target),
             target,
+            progress,
             quirks,
             target_quirks,
             max_version: options.max_version,
             events,
             watches_each,
             changed: BTreeSet::new(),
-            listed,
+            listed: BTreeSet::new(),
+            subtrees: BTreeSet::from(["/".to_owned()]),
+            doomed: BTreeMap::new(),
             refused: BTreeMap::new(),
             parents: BTreeSet::from(["/".to_owned()]),
-            sent: Vec::new(),
-            repeated_in_flight: 0,
-            has_own_user: false,
+            has_identity: false,
             copied: 0,
             last_progress: Instant::now(),
         })
     }
 
-    fn change(&mut self, paths: impl IntoIterator<Item = String>) {
-        for path in paths {
-            self.listed.insert(path.clone(), true);
-            self.changed.insert(path);
-        }
-    }
-
     /// Copies all that differs, then what changes, until nothing has changed for so long.
-    async fn follow(
-        &mut self,
-        quiet: Duration,
-        progress: &mut impl FnMut(Progress),
-    ) -> Result<(), Error> {
+    async fn follow(&mut self, quiet: Duration) -> Result<(), Failed> {
         let (mut since, mut is_first) = (Instant::now(), true);
         loop {
             if !self.locked.is_empty() {
@@ -221,7 +224,7 @@ impl<'a> Copy<'a> {
             self.hear_pending()?;
             if self.is_even() {
                 if is_first {
-                    progress(Progress::CaughtUp { copied: self.copied });
+                    (self.progress)(Progress::CaughtUp { copied: self.copied });
                     (is_first, since) = (false, Instant::now());
                 }
                 let rest = quiet.saturating_sub(since.elapsed());
@@ -232,17 +235,13 @@ impl<'a> Copy<'a> {
                 continue;
             }
             self.list().await?;
-            self.carry().await?;
+            self.carry_changed().await?;
+            self.carry_subtrees().await?;
             since = Instant::now();
-            if PROGRESS_INTERVAL <= self.last_progress.elapsed() {
-                self.last_progress = Instant::now();
-                let pending = self.changed.len() + self.listed.len();
-                progress(Progress::Copying { copied: self.copied, pending });
-            }
         }
     }
 
-    fn hear_pending(&mut self) -> Result<(), Error> {
+    fn hear_pending(&mut self) -> Result<(), Failed> {
         while let Ok(event) = self.events.try_recv() {
             self.hear(event)?;
         }
@@ -250,21 +249,21 @@ impl<'a> Copy<'a> {
     }
 
     fn is_even(&self) -> bool {
-        self.changed.is_empty() && self.listed.is_empty()
+        self.changed.is_empty() && self.listed.is_empty() && self.subtrees.is_empty()
     }
 
-    fn hear(&mut self, event: Event) -> Result<(), Error> {
+    fn hear(&mut self, event: Event) -> Result<(), Failed> {
         match event {
             // This may be the path of the recursive watch, which does not say what has changed.
             Event::Changed { path, .. } if path == "/" && !self.watches_each => {
                 self.watches_each = true;
-                self.change([path]);
+                self.subtrees.insert(path);
             }
             Event::Changed { kind, path, .. } if !is_system(&path) && !self.quirks.skips(&path) => {
                 // A child that is ephemeral, or gone again, is not copied but has used a number.
                 if kind == EventKind::NodeChildrenChanged {
                     self.parents.insert(path.clone());
-                    self.listed.entry(path).or_default();
+                    self.listed.insert(path);
                 } else {
                     self.parents.insert(parent(&path).to_owned());
                     self.changed.insert(path);
@@ -272,102 +271,149 @@ impl<'a> Copy<'a> {
             }
             // A watch on the whole tree does not tell what it missed.
             Event::State(State::Connected) if !self.watches_each => {
-                self.listed.insert("/".to_owned(), true);
+                self.subtrees.insert("/".to_owned());
             }
             Event::State(State::Expired) => {
-                return Err(Error::Refused(ErrorCode::SessionExpired));
+                return Err(("/".to_owned(), Error::Refused(ErrorCode::SessionExpired)));
             }
             _ => {}
         }
         Ok(())
     }
 
-    /// Compares the children of some znodes on both sides.
-    async fn list(&mut self) -> Result<(), Error> {
-        let mut asked = Vec::new();
-        while asked.len() < WINDOW
-            && let Some((path, deep)) = self.listed.pop_first()
+    /// Starts the same walk on the source and on the target.
+    fn walks(&self, tops: Vec<String>, options: walk::Options) -> [Walk<'a>; 2] {
+        let side = |link: &Link<'a>, skipped: &[&[&'static str]], watch| {
+            let options =
+                walk::Options { skipped: skipped.concat(), watch, verb: "", ..options.clone() };
+            Walk::of_all(link, tops.clone(), options)
+        };
+        let own = [&["/zookeeper"], &self.target_quirks.skipped[..]];
+        let source = side(&self.source, &[own[0], own[1], &self.quirks.skipped], self.watches_each);
+        [source, side(&self.target, &own, false)]
+    }
+
+    /// Finds the children of the znodes `listed` that only one side has.
+    async fn list(&mut self) -> Result<(), Failed> {
+        let tops = Vec::from_iter(std::mem::take(&mut self.listed));
+        let [mut source, mut target] =
+            self.walks(tops, walk::Options { levels: 1, ..walk::Options::PATHS });
+        while let (Some(there), Some(here)) =
+            tokio::try_join!(next_top(&mut source), next_top(&mut target))?
         {
-            let there = self.source.get_children(&path, self.watches_each);
-            let here = self.target.get_children(&path, false);
-            asked.push((path, deep, there, here));
-        }
-        for (path, deep, there, here) in asked {
-            let names = |answer: Result<Vec<String>, Error>| match answer {
-                Err(Error::Refused(ErrorCode::NoNode)) => Ok(BTreeSet::new()),
-                answer => answer.map(|names| names.into_iter().collect::<BTreeSet<_>>()),
-            };
-            let (there, here) = match (names(there.await), names(here.await)) {
-                (Ok(there), Ok(here)) => (there, here),
-                (Err(error), _) | (_, Err(error)) if is_disconnected(&error) => return Err(error),
-                (Err(error), _) | (_, Err(error)) => {
-                    self.refused.insert(path, error);
-                    continue;
-                }
-            };
-            for name in there.union(&here) {
-                let child = join(&path, name);
-                let is_there = there.contains(name) && !self.quirks.skips(&child);
-                let is_here = here.contains(name);
-                let is_own = is_system(&child) || self.target_quirks.skips(&child);
-                if is_own || !(is_there != is_here || deep && is_there) {
-                    continue;
-                }
-                if is_there {
-                    self.listed.insert(child.clone(), true);
-                }
-                self.changed.insert(child);
+            if let Some(error) = refusal(&there).or_else(|| refusal(&here)) {
+                self.refused.insert(there.path, error);
+                continue;
             }
+            let [one, other] = [&there, &here].map(|znode| BTreeSet::from_iter(znode.names()));
+            self.subtrees
+                .extend(one.symmetric_difference(&other).map(|name| join(&there.path, name)));
         }
         Ok(())
     }
 
-    /// Makes some znodes of the target what they are at the source.
-    async fn carry(&mut self) -> Result<(), Error> {
-        let mut asked = Vec::new();
-        while asked.len() < WINDOW
-            && let Some(path) = self.changed.pop_first()
+    async fn carry_changed(&mut self) -> Result<(), Failed> {
+        let tops = Vec::from_iter(std::mem::take(&mut self.changed));
+        self.carry(tops, 0).await
+    }
+
+    async fn carry_subtrees(&mut self) -> Result<(), Failed> {
+        let mut tops = Vec::from_iter(std::mem::take(&mut self.subtrees));
+        tops.sort_unstable_by(|one, other| depth_first(one, other));
+        tops.dedup_by(|path, top| contains(top, path));
+        self.carry(tops, usize::MAX).await
+    }
+
+    /// Makes the znodes of the target what they are at the source, down to `levels` below `tops`.
+    async fn carry(&mut self, tops: Vec<String>, levels: usize) -> Result<(), Failed> {
+        let walks = self.walks(tops, walk::Options { levels, ..walk::Options::CONTENT });
+        let (mut pair, mut unread) = (Pair::new(walks, ["/", "/"]), None::<String>);
+        while self.locked.is_empty()
+            && let Some((path, sides)) = pair.next().await?
         {
-            let there = request::read(self.source, &path, self.watches_each);
-            let here = request::read(self.target, &path, false);
-            asked.push((path, there, here));
-        }
-        for (path, there, here) in asked {
-            let there = content(there.await, hides_digest);
-            // An entry that an interrupted import has left is about to be removed.
-            let is_hidden = |entry: &Acl| hides_digest(entry) && !grant::is_temporary(entry);
-            let there = if self.quirks.skips(&path) { Ok(None) } else { there };
-            match (there, content(here.await, is_hidden)) {
-                _ if !self.locked.is_empty() => {}
-                (Ok(there), Ok(Some(here))) if self.would_unlock(&path, there.as_ref(), &here) => {
-                    self.locked.insert(path);
-                }
-                (Ok(Some(there)), Ok(here)) => {
-                    if self.quirks.next_sequence(&there.stat) > 0 {
-                        self.parents.insert(path.clone());
-                    }
-                    self.write(path, &there, here.as_ref()).await?;
-                }
-                (Ok(None), Ok(Some(_))) => self.remove(&path).await?,
-                (Ok(None), Ok(None)) => {}
-                (Err(error), _) | (_, Err(error)) if is_disconnected(&error) => return Err(error),
-                (Err(error), _) | (_, Err(error)) => drop(self.refused.insert(path, error)),
+            // Below a znode that one side has not listed, the two sides cannot be compared.
+            if levels > 0 && unread.as_ref().is_some_and(|top| contains(top, &path)) {
+                continue;
+            }
+            let [there, here] = sides;
+            let there = there.filter(|_| !self.quirks.skips(&path));
+            if let Some(error) = there.iter().chain(&here).find_map(refusal) {
+                self.refused.insert(unread.insert(path).clone(), error);
+            } else if levels == 0 || path != "/" {
+                self.carry_znode(path, there, here).await?;
+            }
+            self.hear_pending()?;
+            if PROGRESS_INTERVAL <= self.last_progress.elapsed() {
+                self.last_progress = Instant::now();
+                (self.progress)(Progress::Copying { copied: self.copied });
             }
         }
-        self.await_writes().await
+        self.await_writes().await?;
+        self.remove_doomed().await
+    }
+
+    async fn carry_znode(
+        &mut self,
+        path: String,
+        there: Option<Znode>,
+        here: Option<Znode>,
+    ) -> Result<(), Failed> {
+        // An entry that an interrupted import has left is about to be removed.
+        let is_hidden = |entry: &Acl| hides_digest(entry) && !grant::is_temporary(entry);
+        let (there, here) = match (content(there, hides_digest), content(here, is_hidden)) {
+            (Ok(there), Ok(here)) => (there, here),
+            (Err(error), _) | (_, Err(error)) => {
+                self.refused.insert(path, error);
+                return Ok(());
+            }
+        };
+        if there.as_ref().is_some_and(|there| has_marker(&there.acl)) {
+            self.marked.insert(path.clone());
+        }
+        match (there, here) {
+            (_, Some(here)) if has_marker(&here.acl) && !self.is_locked_at_source(&path) => {
+                self.locked.insert(path);
+            }
+            _ if line(&path).any(|above| self.doomed.contains_key(above)) => {}
+            (Some(there), here) => {
+                if self.quirks.next_sequence(&there.stat) > 0 {
+                    self.parents.insert(path.clone());
+                }
+                self.write(path, there, here.as_ref()).await?;
+            }
+            (None, Some(_)) => _ = self.doomed.insert(path, false),
+            (None, None) => {}
+        }
+        Ok(())
     }
 }
 
-/// Interprets the read of a znode. Returns `None` if there is nothing to copy.
-fn content(
-    read: Result<Content, Error>,
-    is_hidden: fn(&Acl) -> bool,
-) -> Result<Option<Content>, Error> {
-    match read {
-        Err(Error::Refused(ErrorCode::NoNode)) => Ok(None),
-        Ok(znode) if is_ephemeral(&znode.stat) => Ok(None),
-        // A copy of such an ACL would look equal and lock its users out.
-        Ok(znode) if znode.acl.iter().any(is_hidden) => Err(Error::Refused(ErrorCode::NoAuth)),
-        read => read.map(|znode| Some(Content { acl: normalized(znode.acl), ..znode })),
+async fn next_top(walk: &mut Walk<'_>) -> Result<Option<Znode>, Failed> {
+    loop {
+        match walk.next_any().await? {
+            Some(child) if child.level > 0 => {}
+            top => return Ok(top),
+        }
+    }
+}
+
+/// The reason why an existing znode cannot be read.
+fn refusal(znode: &Znode) -> Option<Error> {
+    znode.error.clone().filter(|_| !znode.is_gone())
+}
+
+/// Interprets a znode that was not refused. Returns `None` if there is nothing to copy.
+fn content(znode: Option<Znode>, is_hidden: fn(&Acl) -> bool) -> Result<Option<Content>, Error> {
+    match znode {
+        Some(Znode { data, stat: Some(stat), acl: Some(acl), error: None, .. })
+            if !is_ephemeral(&stat) =>
+        {
+            // A copy of such an ACL would look equal and lock its users out.
+            match acl.iter().any(is_hidden) {
+                true => Err(Error::Refused(ErrorCode::NoAuth)),
+                false => Ok(Some(Content { data, stat, acl: normalized(acl) })),
+            }
+        }
+        _ => Ok(None),
     }
 }

@@ -1,4 +1,27 @@
-//! The text in which a server stores the limits and the usage of a quota.
+//! The znodes in which a server stores the limits and the usage of quotas.
+
+use oxkeeper_client::{Error, ErrorCode};
+use oxkeeper_state::quota::{LIMITS_NODE, QUOTA_ROOT, STATS_NODE};
+
+use crate::link::{Failed, Link};
+use crate::path::{graft, parent, strip};
+use crate::walk::{Options, Walk};
+
+/// Returns the first descendant of `path` that has a quota.
+pub async fn first_below(link: &Link<'_>, path: &str) -> Result<Option<String>, Failed> {
+    let mut walk = Walk::new(link, &graft(QUOTA_ROOT, path), Options::PATHS);
+    while let Some(znode) = walk.next_any().await? {
+        match (znode.name(), znode.error.clone()) {
+            (LIMITS_NODE, _) if znode.level > 1 => {
+                return Ok(Some(strip(QUOTA_ROOT, parent(&znode.path)).to_owned()));
+            }
+            (LIMITS_NODE | STATS_NODE, _) | (_, None | Some(Error::Refused(ErrorCode::NoNode))) => {
+            }
+            (_, Some(error)) => return Err((znode.path, error)),
+        }
+    }
+    Ok(None)
+}
 
 /// Limits or usage: count, bytes, hard limit of bytes, hard limit of the count; -1 for none.
 pub struct Track(pub [i64; 4]);

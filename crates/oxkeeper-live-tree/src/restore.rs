@@ -22,6 +22,12 @@ pub mod temporary;
 mod tests;
 pub mod value;
 
+use std::sync::Arc;
+
+use oxkeeper_client::Client;
+
+use crate::link::Link;
+
 /// News from a running restore, for its user.
 #[derive(Debug)]
 pub enum Event {
@@ -31,4 +37,13 @@ pub enum Event {
     Warning(String),
     /// The restore was interrupted, and completes the znodes that have temporary ACL entries.
     Completing,
+}
+
+/// Receives the events of a restore.
+pub type Notify<'a> = &'a (dyn Fn(Event) + Sync);
+
+/// The link of a restore, whose progress messages go to `notify`.
+fn link<'a>(client: &'a Client, notify: Notify<'a>) -> Link<'a> {
+    let progress = Arc::new(|message: &str| notify(Event::Status(message.to_owned())));
+    Link { progress, ..Link::new(client) }
 }

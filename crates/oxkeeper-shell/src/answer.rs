@@ -1,7 +1,6 @@
 //! What a command has found or done, before anybody puts it into words.
 
 use oxkeeper_client::{Acl, Event, Id, Stat, WatchKind};
-use oxkeeper_live_tree::bulk::Subtree;
 use serde_json::Value;
 
 use crate::command::Parsed;
@@ -14,8 +13,8 @@ pub enum Answer<'a> {
     Data { path: &'a str, data: Option<Vec<u8>>, stat: Stat },
     /// Names of the children, sorted.
     Children { path: &'a str, names: Vec<String>, stat: Stat },
-    /// All znodes of a subtree.
-    Subtree(&'a Subtree),
+    /// The next paths of a subtree.
+    Paths(Vec<String>),
     /// The stat was asked for.
     Stat { path: &'a str, stat: Stat },
     /// Something was changed, which has this stat now.

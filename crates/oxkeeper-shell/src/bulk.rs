@@ -5,44 +5,39 @@ pub mod export;
 mod file;
 pub mod import;
 pub mod look;
+mod other;
 pub mod prune;
 pub mod watch;
 
-use std::cell::Cell;
-
 use crate::answer::Presenter;
 use crate::format::data_value;
+use crate::run::Run;
 
-/// Counts finished znodes. If it is dropped before all are done, by an error or by Ctrl-C, it tells
-/// the user how far the command got.
-struct Tally<'a> {
+/// Tells the user what an early stop means, if it is dropped by an error or by Ctrl-C.
+pub struct Unfinished<'a> {
     show: &'a dyn Presenter,
-    done: Cell<usize>,
-    all: usize,
-    /// A sentence on what an early stop means for the user.
-    consequence: &'static str,
+    note: Option<String>,
 }
 
-impl<'a> Tally<'a> {
-    fn new(show: &'a dyn Presenter, all: usize, consequence: &'static str) -> Tally<'a> {
-        Tally { show, done: Cell::new(0), all, consequence }
+impl<'a> Unfinished<'a> {
+    pub fn new(run: &'a Run<'_>, note: String) -> Unfinished<'a> {
+        Unfinished { show: run.show.as_ref(), note: Some(note) }
     }
 
-    fn step(&self) {
-        self.done.set(self.done.get() + 1);
+    pub fn finish(mut self) {
+        self.note = None;
     }
 }
 
-impl Drop for Tally<'_> {
+impl Drop for Unfinished<'_> {
     fn drop(&mut self) {
-        let (done, all) = (self.done.get(), self.all);
-        if done < all {
-            self.show.note(&format!("Stopped after {done} of {all} znodes. {}", self.consequence));
+        if let Some(note) = &self.note {
+            self.show.note(note);
         }
     }
 }
 
-/// Tells the user how many ephemeral znodes `export` or `import` has skipped, if any.
+/// Tells the user how many ephemeral znodes `export`, `import` or `cp` has skipped, if any.
 fn note_ephemerals(show: &dyn Presenter, count: usize) {
     if count > 0 {
         let (znodes, verb) = if count == 1 { ("znode", "was") } else { ("znodes", "were") };

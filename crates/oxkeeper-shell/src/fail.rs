@@ -2,7 +2,7 @@
 //! (`docs/spec/operations.md` 5.5).
 
 use oxkeeper_client::{Error, ErrorCode};
-use oxkeeper_live_tree::bulk::Failed;
+use oxkeeper_live_tree::link::Failed;
 
 use crate::command::{Misuse, Spec};
 

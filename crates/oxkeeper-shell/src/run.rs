@@ -15,8 +15,9 @@ use oxkeeper_client::{
     ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Reply, Stat, WatchKind,
 };
 use oxkeeper_files::bounded;
+use oxkeeper_live_tree::link::is_lost;
 use oxkeeper_live_tree::path::parent;
-use oxkeeper_live_tree::request::is_lost;
+use oxkeeper_live_tree::walk::{Options, Walk};
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use self::acl::empty_acl;
@@ -151,17 +152,16 @@ impl Run<'_> {
     pub async fn ls(&self) -> Done {
         let path = self.p.path();
         if self.p.has("R") {
-            check_path(path)?;
-            let tree = self.bulk().list(path, self.p.has("w"), usize::MAX).await?;
-            self.show(Answer::Subtree(&tree))?;
-            return self.unless_refused(tree.refused());
+            return self.list_recursively().await;
         }
         let (names, stat) = match self.children_of(path, self.p.has("w")).await {
             // The guard refuses a list that does not fit into the server's memory.
             Err(fail @ Fail::Refused(Error::Refused(ErrorCode::BadArguments), _))
                 if !self.p.has("w") =>
             {
-                self.bulk().all_pages(path).await?.ok_or(fail)?
+                let options = Options { levels: 1, ..Options::PATHS };
+                let znode = Walk::new(&self.link(), path, options).next().await?.ok_or(fail)?;
+                (znode.names().to_vec(), znode.stat.unwrap_or_default())
             }
             listed => listed?,
         };

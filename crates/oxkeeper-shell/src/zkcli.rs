@@ -9,7 +9,6 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use oxkeeper_client::{Client, ErrorCode, Event, Stat, State, WatchKind};
 use oxkeeper_files::{bounded, escape};
-use oxkeeper_live_tree::bulk::Subtree;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
@@ -152,21 +151,6 @@ impl ZkCli {
         self.out(shown.as_bytes());
     }
 
-    /// As the reference walks: all children, then what is below the first of them. It stops where it may not read.
-    fn subtree(&self, tree: &Subtree) -> Done {
-        self.line(&tree.top);
-        let mut stack = vec![tree.top.clone()];
-        while let Some(path) = stack.pop() {
-            if let Some(Err(error)) = tree.children.get(&path) {
-                return Err(Fail::Refused(error.clone(), path));
-            }
-            let below = tree.below(&path);
-            below.iter().for_each(|path| self.line(path));
-            stack.extend(below.into_iter().rev());
-        }
-        Ok(())
-    }
-
     /// An event: of the session (kind `None`, no path), or of a znode.
     fn tell(&self, state: &str, kind: &str, path: Option<&str>, zxid: i64) {
         if self.is_on() {
@@ -183,7 +167,7 @@ impl Presenter for ZkCli {
                 self.line(&list(&names));
                 self.stat_if_wanted(command, &stat);
             }
-            Answer::Subtree(tree) => self.subtree(tree)?,
+            Answer::Paths(paths) => paths.iter().for_each(|path| self.line(path)),
             Answer::Stat { stat, .. } => self.out(format::stat(&stat).as_bytes()),
             Answer::Changed { stat, .. } => self.stat_if_wanted(command, &stat),
             Answer::Created { path } => self.note(&format!("Created {path}")),

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use oxkeeper_client::{Client, Error};
 use oxkeeper_common::queries::LOCKS;
-use oxkeeper_live_tree::paced::{Limits, Znode, walk};
+use oxkeeper_live_tree::paced::{Limits, walk};
 use oxkeeper_live_tree::path::{contains, join, parent};
+use oxkeeper_live_tree::walk::Znode;
 use oxkeeper_state::locks::{Listed, Listing, Summary, Tally, names};
 use serde::Serialize;
 use tokio::time::timeout;
@@ -160,9 +161,9 @@ pub async fn discover_by_walk(
     limits: &Limits,
 ) -> Result<Discovered, Error> {
     let mut parents = Parents::default();
-    let mut add = |znode: &Znode<'_>| {
+    let mut add = |znode: &Znode| {
         if let Some(stat) = znode.stat {
-            parents.add(znode.path, stat.ephemeral_owner != 0, stat.ctime);
+            parents.add(&znode.path, stat.ephemeral_owner != 0, stat.ctime);
         }
         ControlFlow::Continue(())
     };

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use oxkeeper_client::{Client, Error, ErrorCode, Stat};
+use oxkeeper_live_tree::link::Link;
 use oxkeeper_live_tree::path::{join, parent};
+use oxkeeper_live_tree::walk::{Options, Walk, Znode};
 use oxkeeper_state::locks::names;
 use tokio::time::timeout;
 
@@ -159,27 +161,20 @@ impl Queue {
 
     /// Adds the contenders among `names`, and returns the number of other persistent znodes.
     async fn examine(&mut self, client: &Client, names: &[String]) -> Result<usize, Error> {
-        let mut stats = Vec::new();
+        let paths = names.iter().map(|name| join(&self.path, name)).collect();
+        let mut walk = Walk::of_all(&Link::new(client), paths, Options::STATS.only_tops());
+        let (mut found, mut with_data, mut persistent) = (Vec::new(), Vec::new(), 0);
         for name in names {
-            stats.push(client.exists(&join(&self.path, name), false));
-        }
-        let (mut found, mut persistent) = (Vec::new(), 0);
-        for (name, reply) in names.iter().zip(stats) {
-            let stat = match reply.await {
-                Ok(None) => continue,
-                Ok(stat) => stat,
-                // Nothing suggests that a hidden znode with an ordinary name is ephemeral.
-                Err(Error::Refused(ErrorCode::NoAuth))
-                    if names::split(name).is_none()
-                        && !names::is_kazoo_lease(name)
-                        && !names::is_role(name) =>
-                {
-                    persistent += 1;
-                    continue;
-                }
-                Err(Error::Refused(ErrorCode::NoAuth)) => None,
-                Err(error) => return Err(error),
-            };
+            let Some(Znode { path, stat, error, .. }) = next(&mut walk).await? else { continue };
+            // Nothing suggests that a hidden znode with an ordinary name is ephemeral.
+            if error.is_some()
+                && names::split(name).is_none()
+                && !names::is_kazoo_lease(name)
+                && !names::is_role(name)
+            {
+                persistent += 1;
+                continue;
+            }
             let contender = Contender::new(&self.path, name, stat);
             // Recipes go by names, so a persistent znode with such a name blocks the lock too.
             if contender.is_persistent() && !contender.recipe.has_holders() {
@@ -187,21 +182,27 @@ impl Queue {
                 continue;
             }
             let has_data = stat.is_some_and(|it| (1..=MAX_DATA_BYTES).contains(&it.data_length));
-            let data = has_data.then(|| client.get_data(&join(&self.path, name), false));
-            found.push((contender, data));
+            with_data.extend(has_data.then_some(path));
+            found.push((contender, has_data));
         }
-        for (mut contender, data) in found {
-            if let Some(reply) = data {
-                contender.data = match reply.await {
-                    Ok((data, _)) => data.and_then(|data| String::from_utf8(data).ok()),
-                    Err(Error::Refused(ErrorCode::NoNode)) => continue,
-                    Err(Error::Refused(ErrorCode::NoAuth)) => None,
-                    Err(error) => return Err(error),
-                };
+        let mut walk = Walk::of_all(&Link::new(client), with_data, Options::DATA.only_tops());
+        for (mut contender, has_data) in found {
+            if has_data {
+                let Some(znode) = next(&mut walk).await? else { continue };
+                contender.data = znode.data.and_then(|data| String::from_utf8(data).ok());
             }
             self.contenders.push(contender);
         }
         Ok(persistent)
+    }
+}
+
+/// Returns the next znode unless it is gone. Only an ACL may have refused it.
+async fn next(walk: &mut Walk<'_>) -> Result<Option<Znode>, Error> {
+    let znode = walk.next_any().await.map_err(|(_, error)| error)?.filter(|it| !it.is_gone());
+    match znode.as_ref().and_then(|znode| znode.error.clone()) {
+        None | Some(Error::Refused(ErrorCode::NoAuth)) => Ok(znode),
+        Some(error) => Err(error),
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 
-use oxkeeper_client::{Client, Error};
+use oxkeeper_client::Error;
 use oxkeeper_host::units::{count, grouped};
 use oxkeeper_live_tree::compare::{self, Depth, Hasher, Side};
 use oxkeeper_live_tree::keeper::Quirks;
+use oxkeeper_live_tree::link::Remote;
 
 /// Maximum number of writes that only raise versions, unless the user chooses the versions to keep.
 /// Each takes its path and about 20 bytes in the target's log.
@@ -51,17 +52,17 @@ impl Survey {
     ///
     /// # Errors
     ///
-    /// Fails if a connection or session is lost.
+    /// Fails if a connection stays lost, or if a session has ended.
     pub async fn take(
-        source: &Client,
-        target: &Client,
+        source: &Remote,
+        target: &Remote,
         max_version: Option<i32>,
     ) -> Result<Survey, Error> {
         let sides = [Side::Live(source.clone()), Side::Live(target.clone())];
         let trees = compare::counters(&sides, &Hasher::new(Depth::Copied)).await?;
         let present: HashMap<_, _> = trees[1].iter().map(|(path, found)| (path, *found)).collect();
         let mut survey = Survey {
-            source: Quirks::of_server(source).await?,
+            source: Quirks::of(&source.link()).await.map_err(|(_, error)| error)?,
             max_version,
             kept: Highest::default(),
             reset: Highest::default(),

@@ -11,6 +11,7 @@ use oxkeeper_client::{Client, ConnectString, Settings};
 use oxkeeper_files::bounded;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::compare::{self, Compared, Depth, Hasher, Side};
+use oxkeeper_live_tree::link::Remote;
 use oxkeeper_proto::Zxid;
 use serde::{Deserialize, Serialize};
 
@@ -199,7 +200,8 @@ async fn walk(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Vec<Finding> {
     let clients: Result<Vec<Client>, _> = clients.into_iter().collect();
     let compared = match &clients {
         Ok(clients) => {
-            let sides: Vec<_> = clients.iter().cloned().map(Side::Live).collect();
+            let side = |client| Side::Live(Remote { client, chroot: String::new() });
+            let sides: Vec<_> = clients.iter().cloned().map(side).collect();
             compare::compare(&sides, &Hasher::new(Depth::Exact)).await
         }
         Err(error) => Err(error.clone()),

@@ -2,8 +2,10 @@
 
 use hyper::StatusCode;
 use oxkeeper_client::{Client, Error, ErrorCode, Stat};
-use oxkeeper_live_tree::bulk::Bulk;
+use oxkeeper_live_tree::delete;
+use oxkeeper_live_tree::link::Link;
 use oxkeeper_live_tree::path::parent;
+use oxkeeper_live_tree::walk::{Options, Walk};
 
 use super::data::shell;
 use super::write::{Basis, WRITE_LIMIT, conflict, done, finish, form_page};
@@ -37,14 +39,15 @@ pub async fn submit(request: Request) -> Outcome {
         return show(&request, Some(changed())).await;
     }
     if descendants > 0 {
-        // `Bulk::new` repeats no request.
-        let bulk = Bulk { reply_limit: Some(WRITE_LIMIT), ..Bulk::new(client) };
+        let link = Link { reply_limit: Some(WRITE_LIMIT), ..Link::new(client) };
         let unlisted = |(at, error): (String, Error)| untouched(explain(&request, &at, &error));
-        let tree = bulk.list(path, false, usize::MAX).await.map_err(unlisted)?;
-        tree.refused().into_iter().next().map_or(Ok(()), |refused| Err(unlisted(refused)))?;
-        let below = Vec::from_iter(tree.paths().into_iter().skip(1));
-        if below.len() as u64 > confirmed {
-            return show(&request, Some(changed())).await;
+        let (mut walk, mut below) = (Walk::new(&link, path, Options::PATHS), Vec::new());
+        while let Some(znode) = walk.next().await.map_err(unlisted)? {
+            walk.refused.pop().map_or(Ok(()), |refused| Err(unlisted(refused)))?;
+            below.extend((znode.level > 0).then_some(znode.path));
+            if below.len() as u64 > confirmed {
+                return show(&request, Some(changed())).await;
+            }
         }
         // A server checks the permission before it looks for children. If the top may not be
         // deleted, this attempt finds that out while its descendants still exist.
@@ -55,10 +58,9 @@ pub async fn submit(request: Request) -> Outcome {
                 .map_err(|problem| if is_refused { untouched(problem) } else { problem })?;
             return Ok(done("delete", parent(path)));
         }
-        let failed = bulk.delete(below).await.unwrap_or_else(|lost| vec![lost]);
-        if let Some((at, error)) =
-            failed.into_iter().find(|it| it.1 != Error::Refused(ErrorCode::NoNode))
-        {
+        // Like every other write of the console, these are not repeated.
+        let failed = delete::listed(&link.without_repeats(), below).await;
+        if let Some((at, error)) = failed.map_or_else(Some, |refused| refused.into_iter().next()) {
             request.audit("delete-recursively", path, "incomplete");
             finish(&request, "delete", &at, Err(error)).map_err(partly)?;
         }

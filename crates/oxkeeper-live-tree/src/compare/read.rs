@@ -1,19 +1,29 @@
-//! Reads the fingerprints of one side, with many requests in flight.
+//! Reads the fingerprints of one side.
 
-use oxkeeper_client::{Client, Error};
+use oxkeeper_client::Error;
 use oxkeeper_state::{State, Tree};
 
-use super::{Fingerprint, Fingerprints, Hasher, Side, WINDOW};
-use crate::keeper::unless_refused;
+use super::{Fingerprint, Fingerprints, Hasher, Side};
+use crate::link::{Remote, cause};
 use crate::path::join;
-use crate::pipeline::{Visit, Walk, pipelined};
+use crate::walk::{Options, Order, Walk};
 
 impl Side {
     pub(super) async fn read(&self, hasher: &Hasher) -> Result<Fingerprints, Error> {
-        match self {
-            Side::Live(client) => read_live(client, hasher).await,
-            Side::Offline(state) => Ok(read_offline(state, hasher)),
+        let remote = match self {
+            Side::Live(remote) => remote,
+            Side::Offline(state) => return Ok(read_offline(state, hasher)),
+        };
+        let options = Options { order: Order::Unsorted, ..hasher.options() };
+        let mut walk = walk_after_sync(remote, vec!["/".to_owned()], options).await?;
+        let mut fingerprints = Fingerprints::new();
+        while let Some(znode) = walk.next_any().await.map_err(cause)? {
+            if hasher.wants(&znode.path) {
+                let path = znode.path.as_str().into();
+                fingerprints.extend(hasher.live(znode)?.map(|fingerprint| (path, fingerprint)));
+            }
         }
+        Ok(fingerprints)
     }
 
     /// None: it is not there.
@@ -22,49 +32,31 @@ impl Side {
         hasher: &Hasher,
         paths: &[String],
     ) -> Result<Vec<Option<Fingerprint>>, Error> {
-        let client = match self {
-            Side::Live(client) => client,
+        let remote = match self {
+            Side::Live(remote) => remote,
             Side::Offline(state) => {
                 let look = |path: &String| hasher.offline(state, path, state.tree.lookup(path)?);
                 return Ok(paths.iter().map(look).collect());
             }
         };
-        client.sync("/").await?;
+        let mut walk =
+            walk_after_sync(remote, paths.to_vec(), hasher.options().only_tops()).await?;
         let mut fingerprints = Vec::with_capacity(paths.len());
-        let requests = (0..paths.len()).map(|at| (at, hasher.ask(client, &paths[at])));
-        for (at, asked) in pipelined(WINDOW, requests) {
-            fingerprints.push(
-                hasher.take(client, &paths[at], asked).await?.map(|(fingerprint, _)| fingerprint),
-            );
+        while let Some(znode) = walk.next_any().await.map_err(cause)? {
+            fingerprints.push(hasher.live(znode)?);
         }
         Ok(fingerprints)
     }
 }
 
-async fn read_live(client: &Client, hasher: &Hasher) -> Result<Fingerprints, Error> {
-    client.sync("/").await?;
-    let mut fingerprints = Fingerprints::new();
-    let mut walk = Walk::new(WINDOW, vec!["/".to_owned()]);
-    while let Some(visit) = walk.next(|path| hasher.ask(client, path)) {
-        match visit {
-            Visit::First(path, asked) => {
-                let Some((fingerprint, children)) = hasher.take(client, &path, asked).await? else {
-                    continue;
-                };
-                if hasher.wants(&path) {
-                    fingerprints.push((path.as_str().into(), fingerprint));
-                }
-                if children > 0 {
-                    walk.follow_up((client.get_children(&path, false), path), 0, children);
-                }
-            }
-            Visit::FollowUp((names, path)) => {
-                let names = unless_refused(names.await)?.unwrap_or_default();
-                walk.todo.extend(names.iter().map(|name| join(&path, name)));
-            }
-        }
-    }
-    Ok(fingerprints)
+async fn walk_after_sync(
+    remote: &Remote,
+    tops: Vec<String>,
+    options: Options,
+) -> Result<Walk<'_>, Error> {
+    let link = remote.link();
+    link.sync().await.map_err(cause)?;
+    Ok(Walk::of_all(&link, tops, options))
 }
 
 fn read_offline(state: &State, hasher: &Hasher) -> Fingerprints {

@@ -9,6 +9,8 @@ use oxkeeper_proto::client::perms;
 
 use super::{Content, Copy};
 use crate::acl::granted_to;
+use crate::link::Failed;
+use crate::write::Change;
 
 /// The start of the digest identity that an import without credentials gives itself.
 const OWN_USER: &str = "oxkeeper-import:";
@@ -21,13 +23,13 @@ pub(super) fn is_temporary(entry: &Acl) -> bool {
 impl Copy<'_> {
     /// Gives the target's znode the ACL of `source` and one more entry, for the identities of this
     /// session. If the znode exists `here`, others keep only what its old ACL allows too, because
-    /// it still has its old data. Otherwise it is created.
+    /// it still has its old data. Otherwise it is created. Returns the refusal, if it is known yet.
     pub(super) async fn grant(
         &mut self,
         path: &str,
         source: &Content,
         here: Option<&Content>,
-    ) -> Result<(), Error> {
+    ) -> Result<Option<Error>, Failed> {
         let mut acl = source.acl.clone();
         if let Some(here) = here {
             acl.retain_mut(|entry| {
@@ -36,24 +38,28 @@ impl Copy<'_> {
             });
         }
         acl.push(Acl::new(perms::READ | perms::WRITE | perms::ADMIN, "auth", ""));
-        let target = self.target;
-        let send = || async {
-            if here.is_some() {
-                return target.set_acl(path, &acl, ANY_VERSION).await.map(drop);
-            }
-            let data = source.data.as_deref();
-            target.create(path, data, &acl, CreateMode::Persistent).await.map(drop)
+        let change = match here {
+            Some(_) => Change::SetAcl { acl, version: ANY_VERSION },
+            None => Change::Create { data: source.data.clone(), acl, mode: CreateMode::Persistent },
         };
-        let sent = send().await;
+        let write = (path.to_owned(), change);
+        // The writes after a refused create fail too, but those after a refused setACL would not.
+        if self.has_identity && here.is_none() {
+            return self.writer.push(write.0, write.1).await.map(|()| None);
+        }
+        let mut outcome = self.writer.apply(vec![write.clone()]).await?.remove(0);
         // The scheme `auth` is invalid in a session that has no identity.
-        if sent == Err(Error::Refused(ErrorCode::InvalidAcl))
-            && !std::mem::replace(&mut self.has_own_user, true)
+        if outcome == Err(Error::Refused(ErrorCode::InvalidAcl))
+            && !self.has_identity
             && let Some(password) = random_password()
         {
-            target.add_auth("digest", format!("{OWN_USER}{password:032x}")).await?;
-            return send().await;
+            let (target, login) = (&self.target, format!("{OWN_USER}{password:032x}"));
+            target.retry(path, || target.client.add_auth("digest", login.clone())).await?;
+            self.has_identity = true;
+            outcome = self.writer.apply(vec![write]).await?.remove(0);
         }
-        sent
+        self.has_identity |= outcome.is_ok();
+        Ok(outcome.err())
     }
 }
 

@@ -1,40 +1,25 @@
-//! The writes of an import. No request sets a version or a sequence counter, so both are raised by
-//! repeating a write, many times in one multi.
+//! The writes of an import. No request sets a version, so it is raised by repeating a write.
 
-use std::borrow::Cow;
-
-use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode, Operation};
+use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode};
 use oxkeeper_proto::client::perms;
-use oxkeeper_proto::lockdown::{exactly, has_marker};
+use oxkeeper_proto::lockdown::exactly;
 
 use super::grant::is_temporary;
-use super::{Copy, WINDOW};
-use crate::bulk::Bulk;
-use crate::counter::{JUMP_GAP, increment, jump, next_sequence};
-use crate::path::{is_system, join, line, parent};
-use crate::request::{Content, is_disconnected, sent};
-
-/// The name of a znode that is created and deleted to raise the sequence counter of its parent.
-const COUNTER: &str = "oxkeeper-import-counter";
-/// Maximum number of repetitions in one multi.
-const MAX_REPETITIONS: usize = 250;
-/// Maximum size of such a multi, well below the default `jute.maxbuffer`.
-const MAX_MULTI_BYTES: usize = 256 << 10;
-/// Maximum number of repeated operations that are sent before their replies are awaited.
-const MAX_REPEATED_IN_FLIGHT: usize = 8000;
+use super::{Content, Copy};
+use crate::link::Failed;
+use crate::path::{is_system, line, parent};
+use crate::walk::{Options, Walk};
+use crate::write::Change;
+use crate::{counter, delete};
 
 impl Copy<'_> {
     /// Sends the writes that turn the target's znode `here` into the source's znode `there`.
     pub(super) async fn write(
         &mut self,
         path: String,
-        there: &Content,
+        there: Content,
         here: Option<&Content>,
-    ) -> Result<(), Error> {
-        if has_marker(&there.acl) {
-            self.marked.insert(path.clone());
-        }
-        let data = there.data.as_deref();
+    ) -> Result<(), Failed> {
         let (version, needs_data) =
             here.map_or((0, false), |it| (it.stat.version, it.data != there.data));
         let mut data_writes = i64::from(needs_data);
@@ -42,7 +27,8 @@ impl Copy<'_> {
             let missing = i64::from(there.stat.version) - i64::from(version);
             // A version cannot be lowered, so the znode is created again. The root cannot be.
             if (missing < data_writes || version < 0) && path != "/" {
-                return self.recreate(path).await;
+                self.doomed.insert(path, true);
+                return Ok(());
             }
             data_writes = data_writes.max(missing);
         }
@@ -55,155 +41,93 @@ impl Copy<'_> {
         let needs_acl = needs_grant || has_other_acl;
         self.copied += usize::from(here.is_none() || data_writes > 0 || needs_acl);
         if needs_grant {
-            match self.grant(&path, there, here).await {
-                Ok(()) => {}
+            match self.grant(&path, &there, here).await? {
+                None => {}
                 // The password of the interrupted import is gone.
-                Err(Error::Refused(ErrorCode::NoAuth)) if is_unfinished && path != "/" => {
-                    return self.recreate(path).await;
+                Some(Error::Refused(ErrorCode::NoAuth)) if is_unfinished && path != "/" => {
+                    self.doomed.insert(path, true);
+                    return Ok(());
                 }
-                Err(error) => {
-                    // The failure of a parent must be noted first.
-                    self.await_writes().await?;
-                    return self.note_failure(path, error);
+                Some(error) => {
+                    self.writer.refused.push((path, error));
+                    return Ok(());
                 }
             }
         } else if here.is_none() {
-            let acl = self.acl_to_send(&path, &there.acl);
-            let created = self.target.create(&path, data, &acl, CreateMode::Persistent);
-            self.sent.push((path.clone(), sent(created)));
+            let (data, acl) = (there.data.clone(), self.acl_to_send(&path, &there.acl));
+            let create = Change::Create { data, acl, mode: CreateMode::Persistent };
+            self.writer.push(path.clone(), create).await?;
         }
-        if data_writes > 0 {
+        // With their versions, these writes are not applied twice after a lost connection.
+        if let Ok(times) = u32::try_from(data_writes - 1) {
+            if times > 0 {
+                self.writer.push(path.clone(), Change::RaiseVersion { version, times }).await?;
+            }
             // Only the last write needs the data.
-            let empty = Operation::SetData { path: &path, data: None, version: ANY_VERSION };
-            self.repeat(&path, &[empty], path.len(), data_writes as usize - 1).await?;
-            self.sent.push((path.clone(), sent(self.target.set_data(&path, data, ANY_VERSION))));
+            let (data, version) = (there.data, version.wrapping_add_unsigned(times));
+            self.writer.push(path.clone(), Change::SetData { data, version }).await?;
         }
         if needs_acl {
-            let set = self.target.set_acl(&path, &self.acl_to_send(&path, &there.acl), ANY_VERSION);
-            self.sent.push((path, sent(set)));
+            let acl = self.acl_to_send(&path, &there.acl);
+            self.writer.push(path, Change::SetAcl { acl, version: ANY_VERSION }).await?;
         }
         Ok(())
     }
 
-    /// Whether the target's znode `here` is part of a lock-down that the source does not have.
-    pub(super) fn would_unlock(&self, path: &str, there: Option<&Content>, here: &Content) -> bool {
-        has_marker(&here.acl)
-            && !there.is_some_and(|there| has_marker(&there.acl))
-            && !self.is_locked_at_source(path)
-    }
-
-    fn is_locked_at_source(&self, path: &str) -> bool {
+    pub(super) fn is_locked_at_source(&self, path: &str) -> bool {
         !self.marked.is_empty() && line(path).any(|path| self.marked.contains(path))
     }
 
     /// The list that stores exactly `acl`. Outside a lock-down it is sent once, because the request
     /// may be close to `jute.maxbuffer`.
-    fn acl_to_send<'l>(&self, path: &str, acl: &'l [Acl]) -> Cow<'l, [Acl]> {
-        if self.is_locked_at_source(path) { exactly(acl).into() } else { acl.into() }
-    }
-
-    /// Deletes a subtree of the target, and has it copied again.
-    async fn recreate(&mut self, path: String) -> Result<(), Error> {
-        self.remove(&path).await?;
-        if !self.refused.contains_key(&path) {
-            self.change([path]);
-        }
-        Ok(())
-    }
-
-    /// Sends `operations`, whose paths have `path_len` bytes each, `times` times. It stops early if
-    /// a write for the znode `path` has failed.
-    async fn repeat(
-        &mut self,
-        path: &str,
-        operations: &[Operation<'_>],
-        path_len: usize,
-        mut times: usize,
-    ) -> Result<(), Error> {
-        // An operation takes its path and less than 50 other bytes.
-        let fitting = MAX_MULTI_BYTES / (operations.len() * (path_len + 50));
-        while times > 0 && !self.refused.contains_key(path) && !self.changed.contains(path) {
-            let repetitions = times.min(fitting.clamp(1, MAX_REPETITIONS));
-            times -= repetitions;
-            let all = operations.iter().copied().cycle().take(repetitions * operations.len());
-            let all: Vec<_> = all.collect();
-            self.sent.push((path.to_owned(), sent(self.target.multi(&all))));
-            self.repeated_in_flight += all.len();
-            if MAX_REPEATED_IN_FLIGHT <= self.repeated_in_flight {
-                self.await_writes().await?;
-            }
-        }
-        Ok(())
+    fn acl_to_send(&self, path: &str, acl: &[Acl]) -> Vec<Acl> {
+        if self.is_locked_at_source(path) { exactly(acl) } else { acl.to_vec() }
     }
 
     /// Waits for the replies to all writes, and notes the znodes that have failed.
-    pub(super) async fn await_writes(&mut self) -> Result<(), Error> {
-        self.repeated_in_flight = 0;
-        for (path, reply) in std::mem::take(&mut self.sent) {
-            reply.await.or_else(|error| self.note_failure(path, error))?;
+    pub(super) async fn await_writes(&mut self) -> Result<(), Failed> {
+        use ErrorCode::{BadVersion, NoNode, NodeExists};
+        self.writer.flush().await?;
+        for (path, error) in std::mem::take(&mut self.writer.refused) {
+            // Below a znode that could not be copied, another attempt would fail again.
+            let is_hopeless = line(&path).any(|path| self.refused.contains_key(path));
+            if is_hopeless || !matches!(error, Error::Refused(NoNode | NodeExists | BadVersion)) {
+                self.refused.entry(path).or_insert(error);
+                continue;
+            }
+            // The znode or its parent has come, gone or changed meanwhile, so both are read again.
+            if parent(&path) != "/" {
+                self.changed.insert(parent(&path).to_owned());
+            }
+            self.changed.insert(path);
         }
         Ok(())
     }
 
-    /// Notes that a write for the znode `path` has failed. A lost connection is returned as an error.
-    fn note_failure(&mut self, path: String, error: Error) -> Result<(), Error> {
-        match error {
-            error if is_disconnected(&error) => return Err(error),
-            // The znode or its parent came or went meanwhile, so both are read again.
-            Error::Refused(ErrorCode::NoNode | ErrorCode::NodeExists)
-            | Error::Multi { code: ErrorCode::NoNode, .. }
-                if !self.is_at_or_below_refused(&path) =>
-            {
-                if parent(&path) != "/" {
-                    self.changed.insert(parent(&path).to_owned());
-                }
-                self.changed.insert(path);
-            }
-            error => _ = self.refused.entry(path).or_insert(error),
+    /// Deletes the subtrees in `doomed` from the target, unless a lock-down has been found there.
+    pub(super) async fn remove_doomed(&mut self) -> Result<(), Failed> {
+        let doomed = std::mem::take(&mut self.doomed);
+        if self.locked.is_empty() {
+            let tops = doomed.keys().cloned().collect();
+            self.refused.extend(delete::one_by_one(&self.target, tops).await?);
         }
-        Ok(())
-    }
-
-    /// Whether the znode or one above it could not be copied. Another attempt would fail again.
-    fn is_at_or_below_refused(&self, path: &str) -> bool {
-        line(path).any(|path| self.refused.contains_key(path))
-    }
-
-    /// Deletes a znode of the target and all below it.
-    pub(super) async fn remove(&mut self, top: &str) -> Result<(), Error> {
-        let target = Bulk::new(self.target);
-        // A znode that cannot be listed may be a leaf. If it is not, its delete reports the error.
-        let listed = target.list(top, false, usize::MAX).await;
-        let paths = listed.map_or_else(|_| vec![top.to_owned()], |tree| tree.paths());
-        for (path, error) in target.delete(paths).await.map_err(|(_, error)| error)? {
-            if is_disconnected(&error) {
-                return Err(error);
+        for (top, is_copied_again) in doomed {
+            if is_copied_again && !self.refused.contains_key(&top) {
+                self.subtrees.insert(top);
             }
-            self.refused.insert(path, error);
         }
         Ok(())
     }
 
     /// Raises the sequence counter of each parent to at least that of the source.
-    pub(super) async fn raise_counters(&mut self) -> Result<(), Error> {
-        let parents: Vec<_> =
-            self.parents.iter().filter(|path| !is_system(path)).cloned().collect();
-        let (source, target, acl) = (self.source, self.target, Acl::open_unsafe());
-        let ask = |path| (path, source.exists(path, false), target.exists(path, false));
-        // Reads and writes alternate in chunks, because a read waits for the writes before it.
-        for some in parents.chunks(WINDOW) {
-            for (parent, there, here) in Vec::from_iter(some.iter().map(String::as_str).map(ask)) {
-                let (Some(there), Some(here)) = (there.await?, here.await?) else { continue };
-                let (next, child) = (self.quirks.next_sequence(&there), join(parent, COUNTER));
-                let mut missing = next.saturating_sub(next_sequence(&here));
-                if JUMP_GAP <= missing {
-                    missing = jump(target, (parent, &child), &acl, next).await?.unwrap_or(missing);
-                }
-                self.repeat(parent, &increment(&child, &acl), child.len(), missing as usize)
-                    .await?;
-            }
-            self.await_writes().await?;
+    pub(super) async fn raise_counters(&mut self) -> Result<(), Failed> {
+        let parents = self.parents.iter().filter(|path| !is_system(path)).cloned().collect();
+        let mut walk = Walk::of_all(&self.source, parents, Options::STATS.only_tops());
+        let mut wanted = Vec::new();
+        while let Some(znode) = walk.next_any().await? {
+            wanted.extend(znode.stat.map(|stat| (znode.path, self.quirks.next_sequence(&stat))));
         }
-        Ok(())
+        counter::raise(&mut self.writer, wanted).await?;
+        self.await_writes().await
     }
 }

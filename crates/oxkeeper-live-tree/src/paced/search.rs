@@ -58,17 +58,17 @@ pub async fn search(
     let text = wanted.text.as_str();
     let is_pattern = text.contains(['*', '?']);
     let mut matches = Vec::new();
-    let mut test = |znode: &Znode<'_>| {
-        let name = znode.path.rsplit('/').next().unwrap_or_default();
+    let mut test = |znode: &Znode| {
+        let name = znode.name();
         let in_name = if is_pattern { fits(name, text) } else { name.contains(text) };
-        let in_data = znode.data.is_some_and(|data| contains(data, text.as_bytes()));
-        if !znode.is_gone && (in_name || in_data) {
+        let in_data = znode.data.as_ref().is_some_and(|data| contains(data, text.as_bytes()));
+        if !znode.is_gone() && (in_name || in_data) {
             matches.push(Match {
-                path: znode.path.to_owned(),
+                path: znode.path.clone(),
                 in_name,
                 in_data,
-                bytes: znode.stat.map(|stat| u64::from(stat.data_length.unsigned_abs())),
-                children: znode.stat.map(|_| znode.children),
+                bytes: znode.stat.map(|_| znode.bytes()),
+                children: znode.stat.map(|_| znode.children()),
             });
         }
         match matches.len() < wanted.max_matches {

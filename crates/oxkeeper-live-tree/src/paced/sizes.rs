@@ -59,11 +59,11 @@ struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, znode: &Znode<'_>) {
-        self.descendants += znode.children;
-        self.gone += u64::from(znode.is_gone);
-        self.read += u64::from(!znode.is_gone && !znode.is_unreadable);
-        self.bytes += znode.stat.map_or(0, |stat| u64::from(stat.data_length.unsigned_abs()));
+    fn add(&mut self, znode: &Znode) {
+        self.descendants += znode.children();
+        self.gone += u64::from(znode.is_gone());
+        self.read += u64::from(znode.error.is_none());
+        self.bytes += znode.bytes();
     }
 
     fn size(&self, name: String) -> ChildSize {
@@ -85,11 +85,11 @@ pub async fn sizes(
 ) -> Result<Sizes, Error> {
     let (mut all, mut children) = (Tally::default(), 0);
     let mut branches: BTreeMap<String, Tally> = BTreeMap::new();
-    let mut add = |znode: &Znode<'_>| {
+    let mut add = |znode: &Znode| {
         all.add(znode);
-        match strip(top, znode.path).split('/').nth(1).filter(|name| !name.is_empty()) {
+        match strip(top, &znode.path).split('/').nth(1).filter(|name| !name.is_empty()) {
             Some(name) => branches.entry(name.to_owned()).or_default().add(znode),
-            None => children = znode.children,
+            None => children = znode.children(),
         }
         ControlFlow::Continue(())
     };

@@ -13,8 +13,9 @@ use super::problem::{Cause, Problem};
 use super::send::{self, Sender};
 use super::session::{MAX_ATTEMPTS, Session};
 use super::spool::Spool;
-use super::{Event, live, recheck, rights};
-use crate::request::may_retry;
+use super::{Event, Notify, link, live, recheck, rights};
+use crate::link::may_retry;
+use crate::write::Writer;
 
 /// How long an interrupted restore may go on to complete the znodes that will lock it out. This
 /// leaves time for the cleanup within the 30 seconds that Kubernetes grants after SIGTERM.
@@ -44,7 +45,7 @@ pub struct Job<'a> {
     /// Whether the user has given credentials of any kind.
     pub has_credentials: bool,
     /// Receives the progress and the warnings.
-    pub notify: &'a dyn Fn(Event),
+    pub notify: Notify<'a>,
 }
 
 /// How a restore has ended.
@@ -68,7 +69,7 @@ pub struct Applied {
 
 impl<'a> Job<'a> {
     /// Reads the servers and compares them with the backup. `verb` begins the progress message.
-    async fn compare(&self, session: &mut Session, verb: &str) -> Result<Diff<'a>, Error> {
+    async fn compare(&self, session: &mut Session, verb: &'static str) -> Result<Diff<'a>, Error> {
         let subtree = self.shown.subtree;
         let live =
             session.retry(async |client| live::read(client, subtree, verb, self.notify).await);
@@ -170,21 +171,16 @@ impl<'a> Job<'a> {
             }
             granted.extend(diff.znodes().filter(|at| plan.temporary[*at]));
 
-            let mut sender = Sender {
-                client: &session.client,
-                diff,
-                plan: &plan,
-                spool: &self.spool,
-                has_credentials: self.has_credentials,
-                max_bytes,
-                notify: self.notify,
-                applied: 0,
-            };
+            let mut writer = Writer::in_multis(&link(&session.client, self.notify), max_bytes);
+            let sender = Sender { diff, plan: &plan, job: self, max_bytes };
             let had_written = std::mem::replace(&mut applied.has_written, true);
-            let result = sender.send().await;
-            applied.has_written = had_written || sender.applied > 0 || result.is_err();
-            applied.was_split |= max_bytes < MAX_BATCH_BYTES && sender.applied > 1;
-            failures = if sender.applied > 0 { 1 } else { failures + 1 };
+            let result = sender.send(&mut writer).await;
+            let has_progressed = writer.applied > 0;
+            drop(writer);
+            applied.has_written = had_written || has_progressed || result.is_err();
+            applied.was_split |=
+                max_bytes < MAX_BATCH_BYTES && has_progressed && plan.is_split(diff, max_bytes);
+            failures = if has_progressed { 1 } else { failures + 1 };
             match result {
                 Err(error) if may_retry(&error) && failures < MAX_ATTEMPTS => {
                     // A server closes the connection at a request above its `jute.maxbuffer`.

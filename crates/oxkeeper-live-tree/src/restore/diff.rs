@@ -7,7 +7,8 @@ use oxkeeper_proto::lockdown::has_marker;
 use oxkeeper_state::{OwnerKind, acl};
 
 use super::live::{Content, Live, LiveTree};
-use super::saved::{CLOSED_ACL, Saved, Subtree};
+use super::saved::{Saved, Subtree};
+use crate::acl::CLOSED_ACL;
 use crate::acl::{hides_digest, is_alike};
 use crate::lockdown::{Above, Choice, to_send};
 

@@ -3,21 +3,15 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
-use oxkeeper_host::units::count;
-use oxkeeper_proto::client::ReadRequest;
-use oxkeeper_proto::{OpCode, Reader};
+use oxkeeper_client::{Acl, Client, Error, ErrorCode, Stat};
 
 use super::paths::ROOT;
 use super::saved::Subtree;
 use super::value::MAX_SHOWN_BYTES;
-use super::{Event, temporary};
+use super::{Notify, link, temporary};
 use crate::counter::next_sequence;
-use crate::path::{is_system, join};
-use crate::pipeline::{Visit, Walk};
-
-/// Maximum number of znodes that are being read at the same time.
-const WINDOW: usize = 512;
+use crate::link::cause;
+use crate::walk::{Options, Order, Walk};
 
 /// A znode on the servers.
 #[derive(Clone, Debug)]
@@ -134,88 +128,43 @@ impl LiveTree {
     }
 }
 
-/// The reply to getACL. It is requested first, because its stat gives the size of the other replies.
+/// The ACL and the stat of a znode.
 pub type Head = (Vec<Acl>, Stat);
-
-/// The pending requests for the data and the children of a znode.
-struct Body {
-    at: usize,
-    head: Head,
-    data: Reply<(Option<Vec<u8>>, Stat)>,
-    /// The encoded names. As separate strings, they would take several times the memory.
-    children: Option<Reply<Vec<u8>>>,
-}
 
 /// Reads the top of `subtree`, its ancestors and its descendants after a sync, and compares their
 /// data with the backup's. `/zookeeper` is left out. `verb` begins the status messages.
 pub async fn read(
     client: &Client,
     subtree: &Subtree,
-    verb: &str,
-    notify: &dyn Fn(Event),
+    verb: &'static str,
+    notify: Notify<'_>,
 ) -> Result<LiveTree, Error> {
-    let top = subtree.path(subtree.top);
-    notify(Event::Status(format!("{verb} {top}")));
-    client.sync("/").await?;
-    let mut found = LiveTree::default();
+    let (link, mut found) = (link(client, notify), LiveTree::default());
     found.znodes.reserve_exact(subtree.paths.borrow().len());
-    let (mut walk, mut znodes) = (Walk::new(WINDOW, (0..=subtree.top as u32).collect()), 0_u64);
-    let ask = |at: &u32| {
-        let path = subtree.path(*at as usize);
-        (client.get_acl(&path), path)
-    };
-    while let Some(visit) = walk.next(ask) {
-        let (at, result) = match visit {
-            Visit::First(at, (head, path)) => {
-                let at = at as usize;
-                let result = head.await.map(|head| {
-                    let names = if at < subtree.top { 0 } else { head.1.num_children };
-                    let (data, bytes) = (client.get_data(&path, false), head.1.data_length);
-                    let list = ReadRequest { path: path.into(), watch: false };
-                    let children = (names > 0).then(|| client.request(OpCode::GetChildren, &list));
-                    walk.follow_up(Body { at, head, data, children }, bytes, names);
-                });
-                (at, result)
+    let (order, skipped) = (Order::Unsorted, link.system_subtrees());
+    let options = Options { order, skipped, verb, ..Options::CONTENT };
+    let ancestors = (0..subtree.top).map(|at| subtree.path(at)).collect();
+    let ancestors = Walk::of_all(&link, ancestors, Options::CONTENT.only_tops());
+    let walks = [ancestors, Walk::new(&link, &subtree.path(subtree.top), options)];
+    link.sync().await.map_err(cause)?;
+    // The indices of the current znode and of its ancestors.
+    let mut branch = Vec::new();
+    for mut walk in walks {
+        while let Some(znode) = walk.next_any().await.map_err(cause)? {
+            if znode.level > 0 {
+                branch.truncate(subtree.top + znode.level);
             }
-            Visit::FollowUp(body) => {
-                znodes += 1;
-                if znodes.is_multiple_of(1000) {
-                    notify(Event::Status(format!("{verb} {top}: {}", count(znodes, "znode"))));
-                }
-                (body.at, body.receive(subtree, &mut found, &mut walk.todo).await)
+            let at = branch
+                .last()
+                .map_or(ROOT, |parent| subtree.paths.borrow_mut().add(*parent, znode.name()));
+            branch.push(at);
+            match (znode.error, znode.acl.zip(znode.stat)) {
+                (None, Some(head)) => found.add(subtree, at, znode.data.as_deref(), &head),
+                (None | Some(Error::Refused(ErrorCode::NoNode)), _) => {}
+                (Some(Error::Refused(ErrorCode::NoAuth)), _) => found.insert(at, Live::Unreadable),
+                (Some(error), _) => return Err(error),
             }
-        };
-        match result {
-            Ok(()) | Err(Error::Refused(ErrorCode::NoNode)) => {}
-            Err(Error::Refused(ErrorCode::NoAuth)) => found.insert(at, Live::Unreadable),
-            Err(error) => return Err(error),
         }
     }
     Ok(found)
-}
-
-impl Body {
-    /// Adds the znode to `found`, and its children to `todo`.
-    async fn receive(
-        self,
-        subtree: &Subtree,
-        found: &mut LiveTree,
-        todo: &mut Vec<u32>,
-    ) -> Result<(), Error> {
-        let (data, stat) = self.data.await?;
-        if let Some(children) = self.children {
-            let children = children.await?;
-            let mut names = Reader::new(&children);
-            for _ in 0..names.count(4)?.unwrap_or(0) {
-                let name = names.string()?;
-                if self.at != ROOT || !is_system(&join("/", &name)) {
-                    todo.push(subtree.paths.borrow_mut().add(self.at, &name) as u32);
-                }
-            }
-        }
-        // Each version must come from the same reply as the value that it guards.
-        let (acl, Stat { aversion, .. }) = self.head;
-        found.add(subtree, self.at, data.as_deref(), &(acl, Stat { aversion, ..stat }));
-        Ok(())
-    }
 }

@@ -9,23 +9,17 @@
 //! A temporary entry gives the restoring identity, and no other, access to a znode whose ACL in the
 //! backup would lock the restore out. An ACL with the inheritance marker gets none.
 
-use oxkeeper_client::{CreateMode, ErrorCode, perms};
+use oxkeeper_client::{Acl, CreateMode, ErrorCode, perms};
 use oxkeeper_proto::lockdown::has_marker;
 use oxkeeper_state::OwnerKind;
 
 use super::diff::{Action, Diff};
 use super::problem::{Cause, Problem};
+use super::temporary;
+use crate::write::{Change, Cost, fits_multi};
 
 /// Maximum size of a multi, in bytes: half of the default `jute.maxbuffer`.
 pub const MAX_BATCH_BYTES: usize = 512 << 10;
-/// Maximum number of operations in a multi. Other clients wait while a server applies it.
-const MAX_BATCH_OPERATIONS: usize = 4000;
-/// Upper bound of the bytes of an operation besides its path, data and ACL.
-const OPERATION_BYTES: usize = 48;
-/// The bytes that are reserved for the identities to which a server expands a temporary entry.
-const TEMPORARY_ENTRY_BYTES: usize = 512;
-/// The child that is created and deleted in one multi to raise the counter of its parent.
-pub const COUNTER_CHILD: &str = "oxkeeper-restore-counter";
 
 /// What the servers allow this session. The lists have one element for each entry of the [`Diff`].
 #[derive(Clone, Debug)]
@@ -48,7 +42,7 @@ pub(super) enum Step {
     Create(usize),
     SetData(usize),
     Delete(usize),
-    /// Creates and deletes [`COUNTER_CHILD`] this many times.
+    /// Raises the sequence counter by this many.
     Raise(usize, u32),
 }
 
@@ -177,69 +171,45 @@ impl Plan {
 
     /// Whether the whole restore is one transaction, if a multi may have `max_bytes`.
     pub fn is_atomic(&self, diff: &Diff<'_>, max_bytes: usize) -> bool {
-        let multis = self.batches(diff, max_bytes).take(2).count();
+        let multis =
+            usize::from(!self.steps.is_empty()) + usize::from(self.is_split(diff, max_bytes));
         let removals = diff.znodes().filter(|at| diff.has_temporary_entry(*at)).count();
         self.set_acls.len() + multis + removals <= 1 && !self.temporary.contains(&true)
     }
 
-    /// Splits the steps into multis of at most `max_bytes`. A larger step is a batch by itself.
-    pub(super) fn batches(
-        &self,
-        diff: &Diff<'_>,
-        max_bytes: usize,
-    ) -> impl Iterator<Item = Vec<Step>> {
-        let mut steps = self.steps.iter().copied();
-        let mut next = steps.next();
-        std::iter::from_fn(move || {
-            let (mut batch, mut bytes, mut operations) = (Vec::new(), 0, 0);
-            while let Some(step) = next {
-                let (each_bytes, each_operations) = self.cost(diff, step);
-                let fitting = (max_bytes.saturating_sub(bytes) / each_bytes)
-                    .min((MAX_BATCH_OPERATIONS - operations) / each_operations)
-                    .max(usize::from(batch.is_empty()));
-                if fitting == 0 {
-                    break;
-                }
-                let times = match step {
-                    Step::Raise(at, times) if times as usize > fitting => {
-                        batch.push(Step::Raise(at, fitting as u32));
-                        next = Some(Step::Raise(at, times - fitting as u32));
-                        break;
-                    }
-                    Step::Raise(_, times) => times as usize,
-                    _ => 1,
-                };
-                batch.push(step);
-                bytes += times * each_bytes;
-                operations += times * each_operations;
-                next = steps.next();
-            }
-            (!batch.is_empty()).then_some(batch)
+    /// Whether the second phase needs more than one request of `max_bytes`.
+    pub(super) fn is_split(&self, diff: &Diff<'_>, max_bytes: usize) -> bool {
+        let mut total = Cost::default();
+        self.steps.iter().any(|step| {
+            total = total + self.cost(diff, *step);
+            total.operations > 1 && !fits_multi(total, max_bytes)
         })
     }
 
-    /// The bytes and the operations of a step. For a counter, those of raising it by one.
-    fn cost(&self, diff: &Diff<'_>, step: Step) -> (usize, usize) {
+    /// The cost that the writer will find for a step, at most.
+    fn cost(&self, diff: &Diff<'_>, step: Step) -> Cost {
         let path = diff.path(step.entry());
-        let base = OPERATION_BYTES + path.len();
         let data = diff.saved(step.entry()).and_then(|saved| saved.data.length()).unwrap_or(0);
         match step {
-            Step::Create(at) => {
-                let acl = diff.acl_to_send(at);
-                let sizes = acl.iter().map(|it| it.id.scheme.len() + it.id.id.len());
-                let acl: usize = sizes.map(|size| size + 12).sum();
-                (base + data + acl + usize::from(self.temporary[at]) * TEMPORARY_ENTRY_BYTES, 1)
-            }
-            Step::SetData(_) => (base + data, 1),
-            Step::Delete(_) => (base, 1),
-            Step::Raise(..) => (counter_step_bytes(&path), 2),
+            Step::Create(at) => Cost::of(&path, data, &self.acl(diff, at, true)),
+            Step::SetData(_) => Cost::of(&path, data, &[]),
+            Step::Delete(_) => Change::DELETE.cost(&path),
+            Step::Raise(_, times) => Change::RaiseCounter(times).cost(&path),
+        }
+    }
+
+    /// The ACL that is sent for a znode. See [`temporary::added_to`] for `has_credentials`.
+    pub(super) fn acl(&self, diff: &Diff<'_>, at: usize, has_credentials: bool) -> Vec<Acl> {
+        match self.temporary[at] {
+            true => temporary::added_to(diff.restored_acl(at), has_credentials),
+            false => diff.acl_to_send(at).to_vec(),
         }
     }
 }
 
 /// The approximate bytes of the create and the delete that raise the counter of `path` by one.
 pub fn counter_step_bytes(path: &str) -> usize {
-    2 * (OPERATION_BYTES + path.len() + COUNTER_CHILD.len())
+    Change::RaiseCounter(1).cost(path).bytes
 }
 
 impl Step {

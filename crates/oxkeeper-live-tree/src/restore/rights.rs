@@ -13,18 +13,16 @@ use oxkeeper_state::OwnerKind;
 
 use super::diff::{Action, Diff};
 use super::plan::{Rights, needed_permissions};
-use super::saved::CLOSED_ACL;
-use crate::acl::of_anyone;
+use crate::acl::{CLOSED_ACL, of_anyone};
+use crate::link::may_retry;
 use crate::path::join;
-use crate::pipeline::pipelined;
-use crate::request::refusal;
 
 /// The name of the znodes in multis that are never applied.
 const PROBE: &str = "oxkeeper-restore-permission-check";
 /// The last operation of each probe. Its path is not absolute, so the multi always fails.
 const ABORT: Operation<'static> = Operation::Check { path: PROBE, version: ANY_VERSION };
 /// Maximum number of probes whose replies are pending.
-const WINDOW: usize = 256;
+const WINDOW: usize = 1024;
 
 /// Asks the servers for the rights that `diff` depends on.
 pub async fn probe(client: &Client, diff: &Diff<'_>) -> Result<Rights, Error> {
@@ -195,9 +193,23 @@ async fn for_each_group<T>(
     ask: impl Fn(usize) -> Reply<T>,
     mut take: impl FnMut(usize, Option<(usize, ErrorCode)>),
 ) -> Result<(), Error> {
-    for (group, reply) in pipelined(WINDOW, groups.iter().map(|group| (group, ask(group[0])))) {
-        let refusal = refusal(reply.await)?;
-        group.iter().for_each(|at| take(*at, refusal));
+    for some in groups.chunks(WINDOW) {
+        for (group, reply) in Vec::from_iter(some.iter().map(|group| (group, ask(group[0])))) {
+            let refusal = refusal(reply.await)?;
+            group.iter().for_each(|at| take(*at, refusal));
+        }
     }
     Ok(())
+}
+
+/// Returns the index and the code of the operation that the servers have refused, if any. Passes on
+/// the errors that are no answer to the request, such as a lost connection.
+fn refusal<T>(answer: Result<T, Error>) -> Result<Option<(usize, ErrorCode)>, Error> {
+    match answer {
+        Ok(_) => Ok(None),
+        Err(error) if may_retry(&error) => Err(error),
+        Err(Error::Multi { at, code }) => Ok(Some((at, code))),
+        Err(Error::Refused(code)) => Ok(Some((0, code))),
+        Err(error) => Err(error),
+    }
 }

@@ -3,7 +3,6 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
-use std::sync::LazyLock;
 
 use oxkeeper_client::Acl;
 use oxkeeper_state::stand_in::summary_of;
@@ -12,11 +11,8 @@ use oxkeeper_state::{NodeId, OwnerKind, State};
 use super::paths::{Paths, ROOT};
 use super::temporary;
 use super::value::Value;
-use crate::acl::or_open;
+use crate::acl::{CLOSED_ACL, or_open};
 use crate::path::{is_system, join};
-
-/// Replaces an ACL that the backup lacks. Only the super user can access such a znode.
-pub static CLOSED_ACL: LazyLock<[Acl; 1]> = LazyLock::new(|| [Acl::new(0, "world", "anyone")]);
 
 /// A znode of the backup.
 #[derive(Clone, Debug)]

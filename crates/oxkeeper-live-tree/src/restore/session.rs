@@ -6,7 +6,7 @@ use oxkeeper_client::{Access, Client, ConnectString, Error, ErrorCode, Settings}
 use tokio::time::timeout;
 
 use super::temporary::OWN_USER;
-use crate::request::may_retry;
+use crate::link::may_retry;
 
 /// How long the restore waits for a server after it has lost its connection.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(60);

@@ -169,18 +169,12 @@ fn an_existing_ancestor_is_raised_only_for_a_sequential_child() {
 }
 
 #[test]
-fn batches_are_bounded_and_lose_nothing() {
+fn a_plan_is_atomic_only_if_it_fits_into_one_multi() {
     let data = vec![0; 3000];
     let mut saved = backup(&["/p", "/p/a", "/p/big", "/p/c"]);
     (saved.saved[1].next_sequence, saved.saved[3].data) = (1003, Value::Whole(data.into()));
     let diff = diff_of(&saved, live(&[]), Options::default());
     let plan = Plan::new(&diff, &all_rights(&diff));
-    let batches: Vec<_> = plan.batches(&diff, 2000).collect();
-    assert_eq!(batches[1], [Step::Create(3)]);
-    let raised = |step: &Step| if let Step::Raise(_, times) = step { *times } else { 0 };
-    let counts: Vec<u32> = batches.iter().map(|batch| batch.iter().map(raised).sum()).collect();
-    assert_eq!((counts.iter().sum::<u32>(), counts.iter().max()), (1000, Some(&13)));
-    assert_eq!(batches.concat().iter().filter(|step| raised(step) == 0).count(), 4);
     assert!(plan.is_atomic(&diff, MAX_BATCH_BYTES) && !plan.is_atomic(&diff, 2000));
 }
 

@@ -1,10 +1,11 @@
 //! Sets a quota, which the servers read from znodes below `/zookeeper/quota`.
 
 use oxkeeper_client::{Acl, Client, Error, ErrorCode};
-use oxkeeper_live_tree::quota::Track;
+use oxkeeper_live_tree::link::Link;
+use oxkeeper_live_tree::quota::{Track, first_below};
 use oxkeeper_operator_core::api::Quota;
 use oxkeeper_operator_core::model::Check;
-use oxkeeper_state::quota::{LIMITS_NODE, QUOTA_ROOT, limits_path, stats_path};
+use oxkeeper_state::quota::{limits_path, stats_path};
 
 use super::session::failure;
 use super::tree::{ancestors, create};
@@ -54,18 +55,5 @@ async fn overlapping_quota(client: &Client, path: &str) -> Result<Option<String>
             return Ok(Some(above.to_owned()));
         }
     }
-    let mut pending = vec![path.to_owned()];
-    while let Some(below) = pending.pop() {
-        let mut children = match client.get_children(&format!("{QUOTA_ROOT}{below}"), false).await {
-            Err(Error::Refused(ErrorCode::NoNode)) => continue,
-            children => children?,
-        };
-        if below != path && children.iter().any(|child| child == LIMITS_NODE) {
-            return Ok(Some(below));
-        }
-        // Each server has its own order, and the condition should always name the same path.
-        children.sort_unstable();
-        pending.extend(children.iter().map(|child| format!("{below}/{child}")));
-    }
-    Ok(None)
+    first_below(&Link::new(client), path).await.map_err(|(_, error)| error)
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode};
-use oxkeeper_live_tree::bulk::Bulk;
+use oxkeeper_live_tree::link::Link;
+use oxkeeper_live_tree::lockdown::Inherited;
 use oxkeeper_operator_core::api::ZnodeSpec;
 use oxkeeper_operator_core::model::Check;
 use oxkeeper_proto::lockdown::{self, exactly, has_marker};
@@ -45,7 +46,8 @@ pub async fn apply(client: &Client, path: &str, acl: &[Acl]) -> Result<Option<Ev
     let mut acl = acl.to_vec();
     if has_marker(&acl) {
         // The top entry is added only where it is needed, so that an upgrade changes no ACL.
-        let inherited = Bulk::new(client).inherited_at(path).await.map_err(|it| failure(it.1))?;
+        let inherited =
+            Inherited::at(&Link::new(client), path).await.map_err(|it| failure(it.1))?;
         let has_entry = found.as_ref().is_ok_and(|(found, _)| lockdown::is_declared_top(found));
         acl.extend((has_entry || inherited.acl().is_some()).then(lockdown::top_entry));
     }

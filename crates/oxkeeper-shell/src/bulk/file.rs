@@ -29,7 +29,7 @@ use flate2::write::GzEncoder;
 use oxkeeper_client::Acl;
 use oxkeeper_data_files::snapshot::{EXPORT_VERSION, ExportedZnode, ZnodeKind};
 use oxkeeper_files::{bounded, text};
-use oxkeeper_live_tree::bulk::import::Znode;
+use oxkeeper_live_tree::import::Znode;
 use oxkeeper_live_tree::path::is_system;
 use oxkeeper_proto::jute::{put_bool, put_buffer, put_long, put_string, put_vec};
 use oxkeeper_proto::{DecodeError, Reader};

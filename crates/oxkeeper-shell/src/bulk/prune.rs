@@ -5,8 +5,8 @@ use std::num::NonZeroU32;
 use oxkeeper_admin::controls::Control;
 use oxkeeper_common::{now_ms, quote};
 use oxkeeper_host::units::{count, grouped, parse_duration, size};
-use oxkeeper_live_tree::bulk::{Criteria, Deleter, Selection};
 use oxkeeper_live_tree::path::graft;
+use oxkeeper_live_tree::prune::{Criteria, Deleter, Selection, old_zxid};
 use serde_json::json;
 
 use crate::Settings;
@@ -41,7 +41,7 @@ struct Moment {
 impl Options {
     fn read(run: &Run<'_>) -> Result<Options, Fail> {
         check_path(run.p.path())?;
-        if run.is_system(run.p.path()) {
+        if run.link().is_system(run.p.path()) {
             return Err("/zookeeper belongs to the servers, and cannot be pruned".into());
         }
         let age = run.p.value("-older-than").map(|text| text.trim().trim_end_matches("ago"));
@@ -91,7 +91,7 @@ pub async fn run(run: &Run<'_>, settings: &Settings, is_single_command: bool) ->
         return Err(Fail::advice("pruning the whole tree needs the super user", hint));
     }
     run.wait(top, run.client.sync(top)).await?;
-    let (bulk, servers) = (run.bulk(), Servers::ask(settings).await?);
+    let (link, servers) = (run.link(), Servers::ask(settings).await?);
     // Apache ZooKeeper has no ensemble id, but the creation of the path tells ensembles apart too.
     let stat = run.existing(top, false).await?;
     let ensemble = format!("{:?} {} {}", servers.ensemble_id(), stat.czxid, stat.ctime);
@@ -106,20 +106,20 @@ pub async fn run(run: &Run<'_>, settings: &Settings, is_single_command: bool) ->
             run.wait(top, run.client.sync(top)).await?;
             let time_ms = now_ms();
             let old_zxid = match options.before_ms(time_ms) {
-                Some(before_ms) => bulk.old_zxid(top, before_ms).await?,
+                Some(before_ms) => old_zxid(&link, top, before_ms).await?,
                 None => 0,
             };
             Moment { zxid, time_ms, old_zxid }
         }
     };
-    let deleter = Deleter::new(&bulk, rate).await.map_err(|error| (top.to_owned(), error))?;
+    let deleter = Deleter::new(&link, top, rate).await?;
     if !deleter.is_atomic {
         run.show.note(
             "These servers check only the version in a delete. A znode that is created again \
              between its last comparison and its delete can therefore be deleted too.",
         );
     }
-    let selection = Selection::below(&bulk, top, options.criteria(moment)).await?;
+    let selection = Selection::below(&link, top, options.criteria(moment));
     if run.p.has("-confirm") {
         return delete(run, selection, deleter, is_super.then_some(&servers), &options.top).await;
     }
@@ -160,12 +160,12 @@ fn shell_command(run: &Run<'_>) -> String {
 
 async fn dry_run(run: &Run<'_>, mut selection: Selection<'_>, command: &str, token: &str) -> Done {
     let (mut selected, mut bytes) = (0, 0);
-    while let Some((path, stat)) = selection.next().await? {
+    while let Some(znode) = selection.next().await? {
         if selected < SAMPLE && !run.show.is_json() || run.p.has("-list") {
-            run.row(json!({"path": path}), path)?;
+            run.row(json!({"path": znode.path}), znode.path.clone())?;
         }
         selected += 1;
-        bytes += u64::from(stat.data_length.unsigned_abs());
+        bytes += znode.bytes();
     }
     run.show.end_progress();
     let Selection { examined, unreadable, .. } = selection;
@@ -210,8 +210,8 @@ async fn delete(
         run.show.note("No server has recorded an event, which needs Oxkeeper after 0.3.0.");
     }
     let work = async {
-        while let Some((path, stat)) = selection.next().await? {
-            deleter.push(path, stat).await?;
+        while let Some(znode) = selection.next().await? {
+            deleter.push(znode).await?;
         }
         deleter.flush().await?;
         deleter.forbidden.take().map_or(Ok(()), Err)

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use oxkeeper_client::{Error, ErrorCode, Event, EventKind, Stat, State};
-use oxkeeper_live_tree::bulk::known;
+use oxkeeper_client::{Error, ErrorCode, Event, EventKind, State};
+use oxkeeper_live_tree::walk::Options;
 use serde_json::{Value, json};
 
 use super::short;
@@ -166,17 +166,12 @@ async fn read(run: &Run<'_>, path: &str) -> Result<Option<Data>, Fail> {
 
 /// What there is now; nothing, if the top does not exist yet.
 async fn look(run: &Run<'_>, top: &str) -> Result<Seen, Fail> {
-    let Some((paths, _)) = unless(ErrorCode::NoNode, run.own_paths(top).await)? else {
-        return Ok(Seen::new());
-    };
-    let mut seen = Seen::new();
-    let ask = |path: &String| run.client.get_data(path, false);
-    let take = |path: String, answer: Result<(Option<Vec<u8>>, Stat), _>| -> Done {
-        if let Some((data, _)) = known(&path, answer, &mut Vec::new())? {
-            seen.insert(path, Data::new(run, data.as_deref()));
+    let (mut walk, mut seen) = (run.walk(top, Options::DATA)?, Seen::new());
+    while let Some(Some(znode)) = unless(ErrorCode::NoNode, walk.next().await.map_err(Fail::from))?
+    {
+        if znode.error.is_none() {
+            seen.insert(znode.path, Data::new(run, znode.data.as_deref()));
         }
-        Ok(())
-    };
-    run.bulk().each(Some("Reading"), paths, ask, take).await?;
+    }
     Ok(seen)
 }

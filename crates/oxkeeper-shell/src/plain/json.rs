@@ -76,8 +76,7 @@ pub fn values(command: &Parsed, answer: Answer<'_>) -> Vec<Value> {
         Answer::Children { path, names, stat } => {
             with_stat(json!({"path": path, "children": names}), &stat)
         }
-        Answer::Subtree(tree) => paths(tree.paths()),
-        Answer::Ephemerals(found) => paths(found),
+        Answer::Paths(found) | Answer::Ephemerals(found) => paths(found),
         Answer::Stat { path, stat } => vec![json!({"path": path, "stat": stat_value(&stat)})],
         Answer::Changed { path, stat } => with_stat(json!({"path": path}), &stat),
         Answer::Created { path } => vec![json!({"path": path})],

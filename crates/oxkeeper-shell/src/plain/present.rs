@@ -119,7 +119,6 @@ impl Plain {
                 self.lines(&names)?;
                 self.out(stat_if(&stat).as_bytes())
             }
-            Answer::Subtree(tree) => self.lines(&tree.paths()),
             Answer::Stat { stat, .. } => self.out(format::stat(&stat).as_bytes()),
             Answer::Changed { stat, .. } => self.out(stat_if(&stat).as_bytes()),
             Answer::Acl { acl, stat, .. } => {
@@ -141,7 +140,7 @@ impl Plain {
                 self.paragraph(&text)?;
                 self.out(stat_if(&stat).as_bytes())
             }
-            Answer::Ephemerals(paths) => self.lines(&paths),
+            Answer::Paths(paths) | Answer::Ephemerals(paths) => self.lines(&paths),
             Answer::Count(count) => self.out(format!("{count}\n").as_bytes()),
             Answer::Quota { limits, used, .. } => {
                 let (limits, used) =
@@ -220,7 +219,7 @@ impl Presenter for Plain {
     fn show(&self, command: &Parsed, answer: Answer<'_>) -> Done {
         let is_json = self.is_json();
         // Only rows are printed while the work goes on.
-        if !matches!(answer, Answer::Row(..) | Answer::Changed { .. }) {
+        if !matches!(answer, Answer::Row(..) | Answer::Paths(_) | Answer::Changed { .. }) {
             self.end_progress();
         }
         match &answer {

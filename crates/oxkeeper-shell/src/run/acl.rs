@@ -8,45 +8,20 @@ use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::acl::{
     Edit, Removal, granted_to, hides_digest, is_alike, or_open, parse_typed,
 };
-use oxkeeper_live_tree::bulk::{Change, Protected};
 use oxkeeper_live_tree::lockdown::Inherited;
-use oxkeeper_live_tree::path::join;
+use oxkeeper_live_tree::protect::{Change, Protected, Replacement, protect};
 use oxkeeper_proto::lockdown::{self, exactly, has_marker, is_declared_top, is_open};
 use serde_json::json;
 
 use super::Run;
-use crate::answer::{Answer, Presenter};
-use crate::fail::{Done, Fail, unless};
+use crate::answer::Answer;
+use crate::bulk::Unfinished;
+use crate::fail::{Done, Fail};
 use crate::format::{check_path, parse_acl};
 use crate::{Dialect, Settings, servers};
 
 const ACL_HINT: &str = "Write each entry as scheme:id:permissions, such as world:anyone:cdrwa. If \
                         this argument is part of the data, put the data in quotes.";
-
-/// Warns that a subtree is changed only in part, if it is dropped early by an error or by Ctrl-C.
-struct Unfinished<'a> {
-    show: &'a dyn Presenter,
-    /// The znode that has been changed, or `None` if no warning is due.
-    top: Option<&'a str>,
-}
-
-impl Unfinished<'_> {
-    fn finish(mut self) {
-        self.top = None;
-    }
-}
-
-impl Drop for Unfinished<'_> {
-    fn drop(&mut self) {
-        if let Some(top) = self.top {
-            self.show.end_progress();
-            self.show.note(&format!(
-                "warning: {top} has the new ACL, but the znodes below it may not. Run the command \
-                 again as the super user."
-            ));
-        }
-    }
-}
 
 impl Run<'_> {
     pub async fn set_acl(&self, settings: &Settings, assumes_yes: bool) -> Done {
@@ -155,7 +130,7 @@ impl Run<'_> {
         // A leader of release 0.6.0 would copy the top entry, so it gets one only if it is needed.
         if locks
             && !is_declared_top(acl)
-            && (is_kept || self.bulk().inherited_at(self.p.path()).await?.acl().is_some())
+            && (is_kept || Inherited::at(&self.link(), self.p.path()).await?.acl().is_some())
         {
             acl.push(lockdown::top_entry());
         }
@@ -164,57 +139,47 @@ impl Run<'_> {
 
     /// Gives `acl` to the named znode, and with `-R` to its descendants outside nested lock-downs.
     async fn replace_acls(&self, acl: &[Acl], version: i32) -> Done {
-        let (top, is_recursive) = (self.p.path(), self.p.has("R"));
-        let is_plain = self.dialect == Dialect::Plain;
-        let read = async |path: &str| match self.wait(path, self.client.get_acl(path)).await {
-            // The write fails in the same way.
-            Err(Fail::Refused(Error::Refused(_), _)) => Ok(Vec::new()),
-            read => read.map(|(acl, _)| acl),
-        };
-        let (mut old, mut stack) = (Vec::new(), Vec::new());
-        if is_recursive {
-            old = read(top).await?;
-            stack.push((top.to_owned(), self.bulk().inherited_at(top).await?.below(&old)));
+        let (top, link) = (self.p.path(), self.link());
+        let set_top = || self.wait(top, self.client.set_acl(top, acl, version));
+        if !self.p.has("R") {
+            return self.show(Answer::Changed { path: top, stat: set_top().await? });
         }
+        let old = match self.wait(top, self.client.get_acl(top)).await {
+            // The write fails in the same way.
+            Err(Fail::Refused(Error::Refused(_), _)) => Vec::new(),
+            read => read?.0,
+        };
+        let inherited = Inherited::at(&link, top).await?.below(&old);
+        let is_plain = self.dialect == Dialect::Plain;
         // The plain shell has asked for consent to the doubtful tops, which `zkCli.sh` cannot do.
-        let is_nested = |own: &[Acl], above: &Inherited| match is_plain {
+        let is_nested = &|own: &[Acl], above: &Inherited| match is_plain {
             true => is_declared_top(own) && !is_alike(own, &old),
             false => above.is_top(own),
         };
         // A closed output pipe must not leave the subtree with two different ACLs.
         let mut shown = Ok(());
-        let mut set = async |path: &str| {
-            let stat = self.wait(path, self.client.set_acl(path, acl, version)).await?;
+        let mut changed = |path: &str, stat| {
             if shown.is_ok() {
                 shown = self.show(Answer::Changed { path, stat });
             }
-            Ok::<_, Fail>(())
         };
-        set(top).await?;
-        let unfinished =
-            Unfinished { show: self.show.as_ref(), top: (is_recursive && is_plain).then_some(top) };
-        let mut nested = Vec::new();
-        // A znode gets its ACL before it is asked for its children, which it may have hidden so far.
-        while let Some((path, above)) = stack.pop() {
-            let children = unless(ErrorCode::NoNode, self.children_of(&path, false).await)?;
-            let (names, _) = children.unwrap_or_default();
-            let paths = names.iter().map(|name| join(&path, name));
-            let mut below = Vec::new();
-            for path in paths.filter(|path| !is_plain || !self.is_system(path)) {
-                let own = read(&path).await?;
-                if is_nested(&own, &above) {
-                    nested.push(path);
-                    continue;
-                }
-                self.show.progress(&format!("Setting the ACL of {path}"));
-                set(&path).await?;
-                below.push((path, above.below(&own)));
-            }
-            stack.extend(below.into_iter().rev());
-        }
-        unfinished.finish();
+        changed(top, set_top().await?);
+        let unfinished = is_plain.then(|| self.half_changed(top));
+        let skipped = if is_plain { link.system_subtrees() } else { Vec::new() };
+        let replacement = Replacement { acl, version, skipped, is_nested };
+        let nested = replacement.below(&link, top, inherited, &mut changed).await?;
+        unfinished.into_iter().for_each(Unfinished::finish);
         self.note_nested(&nested);
         shown
+    }
+
+    /// The warning for a command that ends after it has changed `top`, but before its end.
+    fn half_changed(&self, top: &str) -> Unfinished<'_> {
+        let warning = format!(
+            "warning: {top} has the new ACL, but the znodes below it may not. Run the command again \
+             as the super user."
+        );
+        Unfinished::new(self, warning)
     }
 
     /// Says so if a lock-down has stored another ACL than `sent` for the named znode.
@@ -283,8 +248,8 @@ impl Run<'_> {
 
     /// Applies `change` below `top`, and reports the result.
     async fn protect(&self, top: &str, change: &Change) -> Done {
-        let unfinished = Unfinished { show: self.show.as_ref(), top: Some(top) };
-        let result = self.bulk().protect(top, change).await?;
+        let unfinished = self.half_changed(top);
+        let result = protect(&self.link(), top, change).await?;
         unfinished.finish();
         self.show.end_progress();
         let Protected { changed, kept, nested, unlisted, mut refused, recreated, is_settled } =

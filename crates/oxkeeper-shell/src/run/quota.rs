@@ -1,8 +1,8 @@
 //! Quotas: limits and usage as the server stores them below `/zookeeper/quota`.
 
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, ErrorCode};
-use oxkeeper_live_tree::path::{join, parent};
-use oxkeeper_live_tree::quota::Track;
+use oxkeeper_live_tree::path::parent;
+use oxkeeper_live_tree::quota::{Track, first_below};
 
 use super::Run;
 use crate::answer::Answer;
@@ -136,27 +136,8 @@ impl Run<'_> {
     }
 
     async fn check_child_quota(&self, path: &str) -> Done {
-        let node = node(path);
-        let children = unless(ErrorCode::NoNode, self.children_of(&node, false).await)?;
-        let (children, _) = children.unwrap_or_default();
-        let mut stack: Vec<_> = children.iter().map(|child| join(&node, child)).collect();
-        while let Some(at) = stack.pop() {
-            if at.rsplit('/').next().is_some_and(|name| name.starts_with("zookeeper_")) {
-                let owner = parent(&at);
-                if owner == node {
-                    continue;
-                }
-                let owner = owner.strip_prefix(QUOTA).unwrap_or(owner);
-                return Err(Fail::advice(
-                    format!("{path} has a child {owner} which has a quota"),
-                    nested(owner),
-                ));
-            }
-            if let Ok((children, _)) = self.children_of(&at, false).await {
-                stack.extend(children.iter().map(|child| join(&at, child)));
-            }
-        }
-        Ok(())
+        let Some(owner) = first_below(&self.link(), path).await? else { return Ok(()) };
+        Err(Fail::advice(format!("{path} has a child {owner} which has a quota"), nested(&owner)))
     }
 
     async fn check_parent_quota(&self, path: &str) -> Done {

@@ -1,8 +1,10 @@
-//! Connects the commands on whole subtrees to [`oxkeeper_live_tree::bulk`].
+//! Connects the commands on whole subtrees to the walker, and has those that `zkCli.sh` has too.
 
-use oxkeeper_client::{Error, ErrorCode, Stat};
-use oxkeeper_live_tree::bulk::{Bulk, Failed, Sizes};
-use oxkeeper_live_tree::path;
+use std::sync::Arc;
+
+use oxkeeper_live_tree::link::{Failed, Link};
+use oxkeeper_live_tree::walk::{Options, Walk};
+use oxkeeper_live_tree::{delete, path};
 
 use super::Run;
 use crate::Dialect;
@@ -10,35 +12,63 @@ use crate::answer::Answer;
 use crate::fail::{Done, Fail};
 use crate::format::check_path;
 
-/// A subtree with more znodes is deleted in pages, instead of being listed first.
-const MAX_LISTED_ZNODES: i32 = 100_000;
-
-/// The paths of a subtree, and the znodes that could not be listed, each with its error.
-type OwnPaths = (Vec<String>, Vec<(String, Error)>);
-
 impl Run<'_> {
-    /// Returns the sender of this command's requests on many znodes.
-    pub fn bulk(&self) -> Bulk<'_> {
-        Bulk {
+    /// Returns the rules for this command's requests on many znodes.
+    pub fn link(&self) -> Link<'_> {
+        Link {
             client: &self.client,
             chroot: self.chroot,
             extensions: self.dialect == Dialect::Plain,
             reply_limit: self.limit,
-            reconnect_limit: self.patience,
-            progress: Box::new(|message| self.show.progress(message)),
+            reconnect_limit: self.patience.or(self.client.session_timeout()),
+            progress: Arc::new(|message| self.show.progress(message)),
         }
     }
 
-    /// Returns whether `path` is one of the servers' own znodes. Below a chroot, `/zookeeper` is an
-    /// ordinary znode.
-    pub fn is_system(&self, path: &str) -> bool {
-        path::is_system(&path::graft(self.chroot, path))
+    /// Starts a walk through the subtree `top`. It has the servers' own znodes only if `top` is one.
+    pub fn walk(&self, top: &str, options: Options) -> Result<Walk<'_>, Fail> {
+        check_path(top)?;
+        let link = self.link();
+        Ok(Walk::new(&link, top, Options { skipped: link.system_subtrees(), ..options }))
     }
 
-    /// Returns whether a command on the subtree `top` leaves `path` out. The servers' own znodes
-    /// are included only if the user names them.
-    pub fn is_hidden(&self, top: &str, path: &str) -> bool {
-        self.is_system(path) && !self.is_system(top)
+    /// Starts a walk through all paths of the command's subtree. Like the original, `zkCli.sh` lists
+    /// every znode.
+    fn walk_all(&self) -> Result<Walk<'_>, Fail> {
+        check_path(self.p.path())?;
+        let (watch, lists_leaves) = (self.p.has("w"), self.dialect == Dialect::ZkCli);
+        Ok(Walk::new(
+            &self.link(),
+            self.p.path(),
+            Options { watch, lists_leaves, ..Options::PATHS },
+        ))
+    }
+
+    /// The command `ls -R`.
+    pub async fn list_recursively(&self) -> Done {
+        let (mut walk, mut paths) = (self.walk_all()?, Vec::new());
+        while let Some(znode) = walk.next().await? {
+            if self.dialect == Dialect::Plain || znode.level == 0 {
+                paths.push(znode.path.clone());
+            }
+            // `zkCli.sh` prints all children before it descends, and stops where it may not read.
+            if self.dialect == Dialect::ZkCli {
+                paths.extend(znode.names().iter().map(|name| path::join(&znode.path, name)));
+                self.show(Answer::Paths(std::mem::take(&mut paths)))?;
+                walk.refused.pop().map_or(Ok(()), Err)?;
+            }
+            self.show_paths(&mut paths, &walk)?;
+        }
+        self.show_paths(&mut paths, &walk)?;
+        self.unless_refused(walk.refused)
+    }
+
+    /// Prints and removes the collected `paths` whenever `walk` has to wait, and at its end.
+    pub fn show_paths(&self, paths: &mut Vec<String>, walk: &Walk<'_>) -> Done {
+        match walk.is_waiting() && !paths.is_empty() {
+            true => self.show(Answer::Paths(std::mem::take(paths))),
+            false => Ok(()),
+        }
     }
 
     pub async fn delete_all(&self) -> Done {
@@ -50,10 +80,15 @@ impl Run<'_> {
         }
         let top = self.p.path();
         check_path(top)?;
-        let failed = match self.is_too_large_to_list(top).await {
-            true => self.delete_in_pages(top).await?,
-            false => self.list_and_delete(top).await?,
-        };
+        if self.dialect == Dialect::ZkCli {
+            // Like the original, it deletes nothing unless it can list everything.
+            let mut walk = self.walk_all()?;
+            while walk.next().await?.is_some() {
+                walk.refused.pop().map_or(Ok(()), Err)?;
+            }
+        }
+        let keeps_top = self.dialect == Dialect::Plain && top == "/";
+        let failed = delete::subtree(&self.link(), top, keeps_top).await?;
         let is_reserved = |path: &str| {
             let path = path::graft(self.chroot, path);
             matches!(path.as_str(), "/zookeeper" | "/zookeeper/config" | "/zookeeper/quota")
@@ -68,9 +103,6 @@ impl Run<'_> {
                 hint: if failed.iter().all(|(path, _)| is_reserved(path)) {
                     "All others were deleted. /zookeeper, /zookeeper/config and /zookeeper/quota \
                      are reserved for the servers, and cannot be deleted."
-                } else if failed.len() >= Bulk::MAX_FAILURES {
-                    "Others may be left too. Deleting a znode needs the DELETE permission on its \
-                     parent, and fails if a client has added a child meanwhile."
                 } else {
                     "All others were deleted. Deleting a znode needs the DELETE permission on its \
                      parent, and fails if a client has added a child meanwhile."
@@ -80,80 +112,8 @@ impl Run<'_> {
         }
     }
 
-    /// Whether the server has pages, and the subtree needs them.
-    async fn is_too_large_to_list(&self, top: &str) -> bool {
-        if self.dialect == Dialect::ZkCli || self.is_system(top) {
-            return false;
-        }
-        self.show.progress(&format!("Listing {top}: 0 znodes"));
-        // The list that follows reports any error.
-        let Ok(Some(page)) = self.bulk().page(top, 0, 0).await else { return false };
-        let count = self.wait(top, self.client.get_all_children_number(top));
-        page.end.next != 0 || count.await.is_ok_and(|count| count > MAX_LISTED_ZNODES)
-    }
-
-    async fn delete_in_pages(&self, top: &str) -> Result<Vec<Failed>, Fail> {
-        let mut failed = self.bulk().delete_in_pages(top).await?;
-        if top != "/" {
-            failed.extend(self.bulk().delete(vec![top.to_owned()]).await?);
-        }
-        Ok(failed)
-    }
-
-    async fn list_and_delete(&self, top: &str) -> Result<Vec<Failed>, Fail> {
-        let listed = self.bulk().list(top, false, usize::MAX).await;
-        let refused = listed.as_ref().map_or_else(|failed| vec![failed.clone()], |it| it.refused());
-        // The guard refuses a list that does not fit into the server's memory.
-        if refused.iter().any(|(_, error)| *error == Error::Refused(ErrorCode::BadArguments))
-            && self.bulk().page(top, 0, 0).await?.is_some()
-        {
-            return self.delete_in_pages(top).await;
-        }
-        let tree = listed?;
-        if self.dialect == Dialect::ZkCli
-            && let Some((path, error)) = refused.into_iter().next()
-        {
-            return Err(Fail::Refused(error, path));
-        }
-        let mut paths = tree.paths();
-        if self.dialect == Dialect::Plain && top == "/" {
-            // The root itself stays, too.
-            paths.retain(|path| path != "/" && !self.is_hidden(top, path));
-        }
-        Ok(self.bulk().delete_listed(&tree, paths).await?)
-    }
-
-    /// Returns the paths of a subtree without the servers' own znodes, and the znodes that could not
-    /// be listed.
-    pub async fn own_paths(&self, top: &str) -> Result<OwnPaths, Fail> {
-        self.own_paths_with(top, &mut |_, _| ()).await
-    }
-
-    /// Like [`Run::own_paths`], and also returns the sizes that came with the lists.
-    pub async fn own_paths_and_sizes(&self, top: &str) -> Result<(OwnPaths, Sizes), Fail> {
-        let mut sizes = Sizes::new();
-        let mut note = |path: &str, stat: &Stat| {
-            sizes.insert(path.to_owned(), stat.data_length.unsigned_abs());
-        };
-        let paths = self.own_paths_with(top, &mut note).await?;
-        Ok((paths, sizes))
-    }
-
-    async fn own_paths_with(
-        &self,
-        top: &str,
-        seen: &mut (dyn FnMut(&str, &Stat) + Send),
-    ) -> Result<OwnPaths, Fail> {
-        check_path(top)?;
-        let tree = self.bulk().walk(top, false, usize::MAX, seen).await?;
-        let mut paths = tree.paths();
-        paths.retain(|path| !self.is_hidden(top, path));
-        Ok((paths, tree.refused()))
-    }
-
     /// Fails if part of a subtree may not be read, with what that is.
-    pub fn unless_refused(&self, mut refused: Vec<(String, Error)>) -> Done {
-        // Both the children and the data of a znode may have been refused.
+    pub fn unless_refused(&self, mut refused: Vec<Failed>) -> Done {
         refused.sort_by(|a, b| a.0.cmp(&b.0));
         refused.dedup();
         match refused.is_empty() {

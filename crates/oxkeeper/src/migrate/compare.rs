@@ -13,6 +13,7 @@ use oxkeeper_data_files::files;
 use oxkeeper_data_files::point_in_time::Files;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::compare::{self, Compared, Depth, Difference, Hasher, Side};
+use oxkeeper_live_tree::link::Remote;
 use serde_json::json;
 
 const AFTER_HELP: &str = "\
@@ -133,7 +134,7 @@ async fn open(word: &str, servers: &ServersArgs) -> Result<Side, Failure> {
 }
 
 /// Opens a session with the servers of a context or a connect string.
-pub async fn connect(word: &str, servers: &ServersArgs) -> Result<Client, Failure> {
+pub async fn connect(word: &str, servers: &ServersArgs) -> Result<Remote, Failure> {
     let _activity = Activity::start(format!("Connecting to {word}"));
     let args = servers.meaning(word);
     let settings = Settings {
@@ -143,13 +144,14 @@ pub async fn connect(word: &str, servers: &ServersArgs) -> Result<Client, Failur
         access: args.access()?,
         resume: None,
     };
-    let connected = Client::connect(settings).await;
+    let chroot = settings.connect.chroot.clone();
+    let connected = Client::connect(settings).await.map(|client| Remote { client, chroot });
     connected.map_err(|error| Failure::new(format!("cannot connect to {word}: {error}")))
 }
 
 async fn close(side: Side) {
-    if let Side::Live(client) = side {
-        client.close().await;
+    if let Side::Live(remote) = side {
+        remote.client.close().await;
     }
 }
 

@@ -10,6 +10,7 @@ use oxkeeper_cli_common::{Activity, Failure, OutputArgs, ServersArgs, block_on, 
 use oxkeeper_client::{Client, Error};
 use oxkeeper_host::units::{parse_timeout, plain_count};
 use oxkeeper_live_tree::acl::{granted_to, or_open};
+use oxkeeper_live_tree::link::Remote;
 use oxkeeper_live_tree::mirror::{self, Options, Outcome, Progress};
 use serde_json::json;
 
@@ -77,14 +78,14 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, Failure> {
         let source = connect(&args.from, &args.servers).await?;
         let target = connect(&args.to, &args.servers).await?;
         let done = import(args, &source, &target).await;
-        target.close().await;
-        source.close().await;
+        target.client.close().await;
+        source.client.close().await;
         done
     })?
 }
 
-async fn import(args: &ImportArgs, source: &Client, target: &Client) -> Result<ExitCode, Failure> {
-    let there = target.get_children("/", false).await.map_err(|error| {
+async fn import(args: &ImportArgs, source: &Remote, target: &Remote) -> Result<ExitCode, Failure> {
+    let there = target.client.get_children("/", false).await.map_err(|error| {
         Failure::new(format!("cannot list the root of the target {}: {error}", args.to))
             .hint("Nothing was copied. If an ACL forbids it, use --auth.")
     })?;
@@ -94,7 +95,7 @@ async fn import(args: &ImportArgs, source: &Client, target: &Client) -> Result<E
              does not have are deleted.",
         ));
     }
-    if !args.over && widens_root(source, target).await {
+    if !args.over && widens_root(&source.client, &target.client).await {
         let what = format!(
             "the root of the target {} has a stricter ACL than that of the source",
             args.to
@@ -135,7 +136,7 @@ async fn widens_root(source: &Client, target: &Client) -> bool {
 }
 
 /// Says what the import will not keep, and fails if it must not start.
-async fn survey(args: &ImportArgs, source: &Client, target: &Client) -> Result<Survey, Failure> {
+async fn survey(args: &ImportArgs, source: &Remote, target: &Remote) -> Result<Survey, Failure> {
     let activity = Activity::start("Reading the versions and sequence counters");
     let survey = Survey::take(source, target, args.max_version).await.map_err(|error| {
         Failure::new(format!("cannot read the source and the target: {error}"))
@@ -151,9 +152,8 @@ async fn survey(args: &ImportArgs, source: &Client, target: &Client) -> Result<S
 
 fn show_progress(progress: Progress, activity: &mut Option<Activity>, quiet: Duration) {
     match (progress, &activity) {
-        (Progress::Copying { copied, pending }, Some(activity)) => {
-            let copied = plain_count(copied, "znode");
-            activity.set_message(format!("Copying: {copied} written, at least {pending} to check"));
+        (Progress::Copying { copied }, Some(activity)) => {
+            activity.set_message(format!("Copying: {} written", plain_count(copied, "znode")));
         }
         (Progress::Copying { .. }, None) => {}
         (Progress::CaughtUp { copied }, _) => {

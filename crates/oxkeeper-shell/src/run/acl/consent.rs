@@ -7,8 +7,8 @@ use oxkeeper_admin::sessions::{Session, host};
 use oxkeeper_client::{Acl, Error, ErrorCode, perms};
 use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::acl::{Edit, admits, is_alike, of_anyone, or_open};
-use oxkeeper_live_tree::bulk::Change;
 use oxkeeper_live_tree::path::parent;
+use oxkeeper_live_tree::protect::{Change, Descendants};
 use oxkeeper_proto::SessionId;
 use oxkeeper_proto::lockdown::{copy_of, has_marker, is_open};
 
@@ -46,7 +46,7 @@ impl Run<'_> {
         new: &[Acl],
         change: &Change,
     ) -> Result<Survey, Fail> {
-        let (top, is_recursive, bulk) = (self.p.path(), self.p.has("R"), self.bulk());
+        let (top, is_recursive) = (self.p.path(), self.p.has("R"));
         let own = self.own_entries(new).await;
         let expanded = |acl: Vec<Acl>| expand(acl, &own);
         let stored = expanded(new.to_vec());
@@ -54,47 +54,45 @@ impl Run<'_> {
         if is_recursive {
             survey.lost_permission = self.lost_permission(old, &stored).await;
         }
-        let mut descendants =
-            match bulk.descendants(top, if is_recursive { usize::MAX } else { 1 }, change).await {
-                // The command may be the one that lets this session read the znode.
-                Err((_, Error::Refused(ErrorCode::NoAuth))) => return Ok(survey),
-                descendants => descendants?,
-            };
+        let levels = if is_recursive { usize::MAX } else { 1 };
+        let mut descendants = match Descendants::of(&self.link(), top, levels, change).await {
+            // The command may be the one that lets this session read the znode.
+            Err((_, Error::Refused(ErrorCode::NoAuth))) => return Ok(survey),
+            descendants => descendants?,
+        };
         let copies = [copy_of(old), copy_of(&stored)];
         // A removal widens nothing, and the leader does not store a plain open ACL in a lock-down.
         let may_widen =
             !matches!(change.edit, Edit::Remove(_)) && (change.keeps_own || !is_open(new));
         let locks = has_marker(old) || has_marker(new);
         let mut line = vec![(top.to_owned(), Sides::new((old.to_vec(), stored)))];
-        while let Some(piece) = descendants.next_piece().await? {
-            for (path, acl, stat) in piece {
-                // The parent is missing if this session may not read its ACL.
-                if let Some(depth) = line.iter().rposition(|(above, _)| above == parent(&path)) {
-                    line.truncate(depth + 1);
-                    let (before, after) = &*line[depth].1;
-                    if locks
-                        && stat.ephemeral_owner != 0
-                        && of_anyone(after) & perms::DELETE == 0
-                        && !is_alike(before, after)
-                    {
-                        let owned = survey.ephemerals.entry(stat.ephemeral_owner).or_default();
-                        owned.push((path.clone(), line[depth].1.clone()));
-                    }
+        while let Some((path, acl, stat)) = descendants.next().await? {
+            // The parent is missing if this session may not read its ACL.
+            if let Some(depth) = line.iter().rposition(|(above, _)| above == parent(&path)) {
+                line.truncate(depth + 1);
+                let (before, after) = &*line[depth].1;
+                if locks
+                    && stat.ephemeral_owner != 0
+                    && of_anyone(after) & perms::DELETE == 0
+                    && !is_alike(before, after)
+                {
+                    let owned = survey.ephemerals.entry(stat.ephemeral_owner).or_default();
+                    owned.push((path.clone(), line[depth].1.clone()));
                 }
-                if !is_recursive {
-                    let due = change.of_descendant(&acl).map(expanded);
-                    if due.is_some_and(|due| !is_alike(&due, &or_open(acl))) {
-                        survey.unchanged_children.push(path);
-                    }
-                    continue;
+            }
+            if !is_recursive {
+                let due = change.of_descendant(&acl).map(expanded);
+                if due.is_some_and(|due| !is_alike(&due, &or_open(acl))) {
+                    survey.unchanged_children.push(path);
                 }
-                if may_widen && has_marker(&acl) && !copies.iter().any(|it| is_alike(it, &acl)) {
-                    survey.doubtful.push(path.clone());
-                }
-                if stat.num_children > 0 {
-                    let after = change.of_descendant(&acl).map_or_else(|| acl.clone(), expanded);
-                    line.push((path, Sides::new((acl, after))));
-                }
+                continue;
+            }
+            if may_widen && has_marker(&acl) && !copies.iter().any(|it| is_alike(it, &acl)) {
+                survey.doubtful.push(path.clone());
+            }
+            if stat.num_children > 0 {
+                let after = change.of_descendant(&acl).map_or_else(|| acl.clone(), expanded);
+                line.push((path, Sides::new((acl, after))));
             }
         }
         self.show.end_progress();

@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
-use oxkeeper_client::{Acl, Stat};
+use oxkeeper_client::Acl;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::acl::{or_open, sorted};
-use oxkeeper_live_tree::bulk::known;
+use oxkeeper_live_tree::walk::{Options, Znode};
 use oxkeeper_proto::lockdown::{has_marker, is_declared_top};
 use serde_json::json;
 
@@ -48,11 +48,10 @@ impl Run<'_> {
 
     /// Shows one row for each ACL of the subtree, in the order of their first znodes.
     async fn distinct_acls(&self) -> Done {
-        let (paths, mut refused) = self.own_paths(self.p.path()).await?;
+        let mut walk = self.walk(self.p.path(), Options::ACLS)?;
         let (mut groups, mut indices) = (Vec::new(), HashMap::new());
-        let take = |path: String, answer: Result<(Vec<Acl>, Stat), _>| -> Done {
-            let Some((acl, _)) = known(&path, answer, &mut refused)? else { return Ok(()) };
-            let acl = or_open(acl);
+        while let Some(Znode { path, acl, .. }) = walk.next().await? {
+            let Some(acl) = acl.map(or_open) else { continue };
             let index = *indices.entry(sorted(acl.clone())).or_insert_with(|| {
                 groups.push(Group { acl, znodes: 0, paths: Vec::new() });
                 groups.len() - 1
@@ -62,9 +61,7 @@ impl Run<'_> {
             if group.paths.is_empty() || is_declared_top(&group.acl) {
                 group.paths.push(path);
             }
-            Ok(())
-        };
-        self.bulk().each(Some("Checking"), paths, |path| self.client.get_acl(path), take).await?;
+        }
         self.show.end_progress();
         for Group { acl, znodes, paths } in groups {
             let entries = Vec::from_iter(acl.iter().map(acl_entry));
@@ -77,6 +74,6 @@ impl Run<'_> {
             );
             self.row(json!({"acl": entries, "znodes": znodes, "paths": paths}), text)?;
         }
-        self.unless_refused(refused)
+        self.unless_refused(walk.refused)
     }
 }

@@ -2,20 +2,24 @@
 
 use std::collections::{HashMap, HashSet};
 
-use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode};
+use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error};
 use oxkeeper_proto::jute::put_vec;
 use oxkeeper_proto::lockdown::{has_marker, is_declared_top, is_open};
 
-use super::{Bulk, Failed, note};
 use crate::acl::is_alike;
+use crate::link::{Failed, Link, is_lost};
 use crate::lockdown::{Above, Choice, Inherited, to_send};
 use crate::path::parent;
-use crate::request::{self, Content, is_lost};
+use crate::walk::{self, Walk};
+use crate::write::{Change, Writer};
+use crate::{counter, delete};
 
 /// Bytes of a request's xid, its opcode, and the length of its path.
 const REQUEST_START: usize = 12;
 /// A request of at most this many bytes is taken to fit, because no usable limit is lower.
 const SMALL_REQUEST: usize = 1024;
+/// The number of znodes that are written between two progress messages.
+const PROGRESS_STEP: usize = 1000;
 
 /// A znode as it is kept in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,25 +82,25 @@ pub struct Options {
 
 /// Compares the znodes on the servers with those of the file, which come parents first.
 pub async fn compare(
-    bulk: &Bulk<'_>,
+    link: &Link<'_>,
     placed: Vec<Placed>,
     options: Options,
 ) -> Result<Found, Failed> {
     let mut found = Found::default();
     let Some((top, _)) = placed.first() else { return Ok(found) };
-    let target = bulk.inherited_at(top).await?;
+    let target = Inherited::at(link, top).await?;
     let (top, outside) = (top.clone(), Above { source: Inherited::default(), target });
     // The file does not say what was above its first znode, so it does not show what the children
     // of these znodes have inherited.
     let mut unknown = HashSet::new();
     let mut parents = HashMap::<String, Above>::new();
-    let ask = |(path, _): &Placed| request::read(bulk.client, path, false);
-    let take = |(path, mut znode): Placed, answer: Result<Content, Error>| {
-        let is_missing = matches!(answer, Err(Error::Refused(ErrorCode::NoNode)));
-        let live = match answer {
-            Err(error) if is_lost(&error) => return Err((path, error)),
-            answer => answer.ok(),
-        };
+    let paths = placed.iter().map(|(path, _)| path.clone()).collect();
+    let reading = walk::Options { verb: "Checking", ..walk::Options::CONTENT.only_tops() };
+    let mut walk = Walk::of_all(link, paths, reading);
+    for (path, mut znode) in placed {
+        let live = walk.next_any().await?.expect("a walk returns each of its tops");
+        let is_missing = live.is_gone();
+        let live_acl = live.acl.as_deref().filter(|_| live.error.is_none());
         let above = if path == top { Some(&outside) } else { parents.get(parent(&path)) };
         let mut above = above.cloned().unwrap_or_default();
         let mut is_doubtful = false;
@@ -109,7 +113,6 @@ pub async fn compare(
                 is_doubtful = !above.target.is(&znode.acl);
             }
         }
-        let live_acl = live.as_ref().map(|live| live.acl.as_slice());
         let choice = above.choose(&znode.acl, live_acl);
         let wanted = match (&choice, live_acl) {
             (Choice::Inherited(acl), _) => acl,
@@ -117,9 +120,9 @@ pub async fn compare(
             _ => znode.acl.as_slice(),
         };
         // One that cannot be read is not known to be the same.
-        let is_same = live.as_ref().is_some_and(|live| {
-            has_same_data(&znode, live, options.has_root)
-                && (matches!(choice, Choice::Live) || sorted(wanted) == sorted(&live.acl))
+        let is_same = live_acl.is_some_and(|live_acl| {
+            has_same_data(&znode, &live.data, options.has_root)
+                && (matches!(choice, Choice::Live) || sorted(wanted) == sorted(live_acl))
         });
         let is_written = is_missing || (options.overwrites && !is_same);
         let below = above.below(&znode.acl, live_acl.filter(|_| !is_written).unwrap_or(wanted));
@@ -143,9 +146,7 @@ pub async fn compare(
             (false, true) => found.same += 1,
             (false, false) => found.other.push((path, znode)),
         }
-        Ok(())
-    };
-    bulk.each(Some("Checking"), placed, ask, take).await?;
+    }
     Ok(found)
 }
 
@@ -153,7 +154,7 @@ fn sorted(acl: &[Acl]) -> Vec<Acl> {
     crate::acl::sorted(acl.to_vec())
 }
 
-fn has_same_data(znode: &Znode, Content { data, .. }: &Content, has_root: bool) -> bool {
+fn has_same_data(znode: &Znode, data: &Option<Vec<u8>>, has_root: bool) -> bool {
     // The root has empty data, and a znode that was created without data has null. Nobody chose
     // that difference, so it is no conflict between the root and the top of a subtree.
     let is_blank = |data: &Option<Vec<u8>>| data.as_ref().is_none_or(Vec::is_empty);
@@ -162,12 +163,12 @@ fn has_same_data(znode: &Znode, Content { data, .. }: &Content, has_root: bool) 
 }
 
 /// Returns the path of the znode with the longest request, and the bytes of that request, if it is
-/// above the servers' `jute.maxbuffer`. `missing` is for [`create`], and `others` for [`overwrite`].
+/// above the servers' `jute.maxbuffer`. The arguments are those of [`write()`].
 ///
 /// No request tells that limit, and a server closes the connection at a longer one. This therefore
 /// sends a read of the same length, which changes nothing.
 pub async fn find_too_large<'a>(
-    bulk: &Bulk<'_>,
+    link: &Link<'_>,
     missing: &'a [Placed],
     others: &'a [Placed],
 ) -> Result<Option<(&'a str, usize)>, Failed> {
@@ -186,73 +187,69 @@ pub async fn find_too_large<'a>(
     let Some((path, len)) = longest else { return Ok(None) };
     // The slash and the flag for a watch take one byte each.
     let padded = format!("/{}", "x".repeat(len - 2));
-    let error = match lost_read(bulk, &padded).await {
+    let error = match lost_read(link, &padded).await {
         None => return Ok(None),
         // The length is the cause only if a short request is answered.
-        Some(Error::ConnectionLoss(_)) => lost_read(bulk, "/").await,
+        Some(Error::ConnectionLoss(_)) => lost_read(link, "/").await,
         other => other,
     };
     match error {
         Some(error) => Err((path.clone(), error)),
-        None => Ok(Some((path, REQUEST_START + bulk.chroot.len() + len))),
+        None => Ok(Some((path, REQUEST_START + link.chroot.len() + len))),
     }
 }
 
 /// Asks whether `path` exists, and returns the error if the reply stays lost.
-async fn lost_read(bulk: &Bulk<'_>, path: &str) -> Option<Error> {
-    let ask = || bulk.client.exists(path, false);
-    bulk.retry(ask(), ask).await.err().filter(is_lost)
+async fn lost_read(link: &Link<'_>, path: &str) -> Option<Error> {
+    let answer = link.retry(path, || link.client.exists(path, false)).await;
+    answer.err().map(|(_, error)| error).filter(is_lost)
 }
 
-/// Creates znodes in their order, and calls `step` after each. Returns those that were refused.
-pub async fn create(
-    bulk: &Bulk<'_>,
+/// The result of [`write()`].
+pub struct Written {
+    /// The number of znodes that were created.
+    pub created: usize,
+    /// The number of znodes that were overwritten.
+    pub overwritten: usize,
+    /// The znodes that were refused.
+    pub failed: Vec<Failed>,
+    /// The znodes whose sequence counters stay too low.
+    pub uncounted: Vec<Failed>,
+}
+
+/// Creates the znodes `missing`, replaces the data and ACLs of `others`, whose type cannot change,
+/// and raises the sequence `counters`.
+pub async fn write(
+    link: &Link<'_>,
     missing: Vec<Placed>,
-    step: impl Fn(),
-) -> Result<Vec<Failed>, Failed> {
-    let (mut failed, mut met) = (Vec::new(), Vec::new());
-    let ask = |(path, znode): &Placed| {
-        bulk.client.create(path, znode.data.as_deref(), &znode.acl, znode.mode())
-    };
-    let take = |(path, znode): Placed, answer| {
-        step();
-        match answer {
-            Ok(_) => {}
-            // By somebody else, or by us, if the answer was lost with a connection.
-            Err(Error::Refused(ErrorCode::NodeExists)) => met.push((path, znode)),
-            Err(error) => return note(path, error, &mut failed),
-        }
-        Ok(())
-    };
-    bulk.each(Some("Creating"), missing, ask, take).await?;
-    let others = compare(bulk, met, Options::default()).await?.other.into_iter();
-    failed.extend(others.map(|(path, _)| (path, Error::Refused(ErrorCode::NodeExists))));
-    Ok(failed)
-}
-
-/// Like [`create`], but replaces the data and ACLs of existing znodes. Their type cannot change.
-pub async fn overwrite(
-    bulk: &Bulk<'_>,
     others: Vec<Placed>,
-    step: impl Fn(),
-) -> Result<Vec<Failed>, Failed> {
-    let mut failed = Vec::new();
-    let ask = |(path, znode): &Placed| {
-        let data = bulk.client.set_data(path, znode.data.as_deref(), ANY_VERSION);
-        let acl =
-            (!znode.acl.is_empty()).then(|| bulk.client.set_acl(path, &znode.acl, ANY_VERSION));
-        async move {
-            data.await?;
-            if let Some(acl) = acl {
-                acl.await?;
-            }
-            Ok(())
+    counters: Vec<(String, u32)>,
+) -> Result<Written, Failed> {
+    let report = |verb: &str, index: usize, all: usize| {
+        if index.is_multiple_of(PROGRESS_STEP) {
+            (link.progress)(&format!("{verb} znode {} of {all}", index + 1));
         }
     };
-    let take = |(path, _): Placed, answer: Result<(), Error>| {
-        step();
-        answer.or_else(|error| note(path, error, &mut failed))
-    };
-    bulk.each(Some("Overwriting"), others, ask, take).await?;
-    Ok(failed)
+    let (mut writer, all) = (Writer::new(link), missing.len());
+    for (index, (path, znode)) in missing.into_iter().enumerate() {
+        report("Creating", index, all);
+        let mode = znode.mode();
+        writer.push(path, Change::Create { data: znode.data, acl: znode.acl, mode }).await?;
+    }
+    writer.flush().await?;
+    let (created, mut failed) = (writer.applied, std::mem::take(&mut writer.refused));
+    let (all, version) = (others.len(), ANY_VERSION);
+    for (index, (path, Znode { data, acl, .. })) in others.into_iter().enumerate() {
+        report("Overwriting", index, all);
+        writer.push(path.clone(), Change::SetData { data, version }).await?;
+        if !acl.is_empty() {
+            writer.push(path, Change::SetAcl { acl, version }).await?;
+        }
+    }
+    writer.flush().await?;
+    let overwritten = all - writer.refused.len();
+    failed.append(&mut writer.refused);
+    // Without its counter, a queue would hand out the numbers of the imported items again.
+    counter::raise(&mut writer, counters).await?;
+    Ok(Written { created, overwritten, failed, uncounted: delete::without_missing(writer.refused) })
 }
