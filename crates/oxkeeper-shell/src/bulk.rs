@@ -1,5 +1,6 @@
 //! Commands on whole subtrees that only the plain shell has.
 
+pub mod copy;
 pub mod diff;
 pub mod export;
 mod file;

@@ -59,6 +59,11 @@ const RECURSIVE: Opt = flag("R", "Include all descendants");
 const FORM: Opt = ours(value("o", "json|text", "Output format (--json is the same as -o json)"));
 const DEPTH: Opt = ours(value("L", "levels", "Show this many levels below the path"));
 const FROM_BASE64: Opt = flag("b", "Decode the data argument from base64");
+const CONFLICT: Opt = ours(value(
+    "x",
+    "fail|skip|overwrite",
+    "What to do if a znode exists with different data or a different ACL (default: fail)",
+));
 const MODE: Opt = value(
     "m",
     "mode",
@@ -141,9 +146,10 @@ commands! {
         [ours(flag("b", "Write a compressed binary format instead of JSON lines"))]
         ["export /app app.jsonl", "export -b /app app.gz"] None;
     "import" "file [path]" 1..2 "Create the znodes of an export, at their original path or another"
-        [ours(value("x", "fail|skip|overwrite",
-            "What to do if a znode exists with different data or a different ACL (default: fail)"))]
-        ["import app.jsonl", "import -x skip app.jsonl /copy"] None;
+        [CONFLICT] ["import app.jsonl", "import -x skip app.jsonl /copy"] None;
+    "cp" "source target" 2..2 "Copy a subtree with its ACLs; each side is /path, ./path or servers/path"
+        [CONFLICT] ["cp /app /app-copy", "cp /app zk-new:2181/app", "cp -x overwrite prod/app /app"]
+        None;
     "getAcl" "path" 1..1 "Show the ACL of a znode"
         [STAT, ours(flag("R", "Show each distinct ACL of the subtree, with its number of znodes")),
          FORM]
@@ -263,6 +269,7 @@ pub fn nearest(name: &str) -> Option<&'static str> {
         "rmr" => Some("deleteall"),
         "cat" | "read" => Some("get"),
         "touch" | "mkdir" | "mk" => Some("create"),
+        "copy" => Some("cp"),
         "bye" => Some("quit"),
         "?" => Some("help"),
         _ => None,
@@ -343,8 +350,10 @@ impl Parsed {
         let is_sequential = self.spec.name == "create" && self.has("s");
         for (index, word) in self.args.iter_mut().enumerate() {
             let is_path = match self.spec.argument(index) {
-                // Any other relative word names the servers that `diff` compares with.
-                Some("other") => matches!(word.split('/').next(), Some("." | "..")),
+                // Any other relative word names other servers.
+                Some("other" | "source" | "target") => {
+                    matches!(word.split('/').next(), Some("." | ".."))
+                }
                 name => name == Some("path"),
             };
             if !is_path || word.starts_with('/') {
@@ -363,7 +372,8 @@ impl Parsed {
     /// meaning with `-s`.
     pub fn remove_trailing_slashes(&mut self) {
         for (index, word) in self.args.iter_mut().enumerate() {
-            let is_path = matches!(self.spec.argument(index), Some("path" | "other"));
+            let is_path =
+                matches!(self.spec.argument(index), Some("path" | "other" | "source" | "target"));
             if is_path && word.starts_with('/') && self.spec.name != "create" {
                 word.truncate(path::without_trailing_slash(word).len());
             }
@@ -618,6 +628,7 @@ mod tests {
             ("import file ../copy", "file /copy"),
             ("diff a ./b", "/d/a /d/b"),
             ("diff a prod/b", "/d/a prod/b"),
+            ("cp ../a prod/b", "/a prod/b"),
             ("addauth digest a:b", "digest a:b"),
         ] {
             let mut parsed = parse(line, Dialect::Plain).unwrap();

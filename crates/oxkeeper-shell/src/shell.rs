@@ -231,6 +231,7 @@ impl Shell {
                 Ok(())
             }
             "config" => run.config().await,
+            "cp" => bulk::copy::run(&run, &self.session.settings).await,
             "create" => {
                 run.create().await?;
                 self.has_ephemerals |= p.has("e");

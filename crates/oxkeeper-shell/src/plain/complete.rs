@@ -75,7 +75,11 @@ fn expects_path(before: &str, word: &str) -> bool {
         spec.parse(&words[1..], Dialect::Plain)
     });
     let index = parsed.ok().and_then(|parsed| parsed.args.iter().position(|arg| arg == MARKER));
-    !word.starts_with('-') && index.and_then(|index| spec.argument(index)) == Some("path")
+    !word.starts_with('-')
+        && matches!(
+            index.and_then(|index| spec.argument(index)),
+            Some("path" | "source" | "target")
+        )
 }
 
 impl ShellCompleter {
