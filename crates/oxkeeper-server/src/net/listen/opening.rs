@@ -223,7 +223,8 @@ impl Place {
     /// error. A name may also resolve to other machines, which is no error if one address is local.
     async fn open(&mut self) -> (Vec<TcpListener>, Option<BindError>) {
         if names::is_wildcard(&self.address.host) {
-            return match open_wildcard(self.address.port, self.stack, DEFAULT_BACKLOG) {
+            return match open_wildcard(self.address.port, self.stack, DEFAULT_BACKLOG, self.purpose)
+            {
                 Ok(listener) => (vec![listener], None),
                 Err(error) => {
                     let wildcard = Some((Ipv4Addr::UNSPECIFIED, self.address.port).into());
@@ -243,7 +244,7 @@ impl Place {
             if self.bound.contains(&socket) {
                 continue;
             }
-            match open(socket, self.stack, DEFAULT_BACKLOG) {
+            match open(socket, self.stack, DEFAULT_BACKLOG, self.purpose) {
                 Ok(listener) => {
                     self.bound.push(socket);
                     listeners.push(listener);
