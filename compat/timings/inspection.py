@@ -2,7 +2,6 @@
 
 import contextlib
 from collections.abc import Iterator
-from dataclasses import replace
 
 from compat.console.bench.tab import Tab
 from compat.console.processes import Console
@@ -31,8 +30,7 @@ def _sizes(site: Site, tree: Tree) -> Iterator[Row]:
 
 def sizes(plan: Plan) -> Iterator[Row]:
     for size, is_delayed in (plan.small, False), (plan.small, True), (plan.large, False):
-        # A paced walk takes longer than other commands, and costs little meanwhile.
-        with network(is_delayed) as link, running(replace(plan, cap_s=2 * plan.cap_s), link=link) as site:
+        with network(is_delayed) as link, running(plan, link=link) as site:
             yield from _sizes(site, Tree("deep", size))
 
 

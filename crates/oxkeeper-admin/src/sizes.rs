@@ -1,11 +1,11 @@
 //! Asks a server for the sizes of a subtree. The server ignores ACLs, so this needs the super user.
-//! [`oxkeeper_live_tree::paced::sizes`] gives the same result with an ordinary session.
+//! [`oxkeeper_live_tree::survey::sizes`] gives the same result with an ordinary session.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use oxkeeper_api::queries::{SUBTREE_SIZES, answers};
-pub use oxkeeper_live_tree::paced::{ChildSize, Sizes};
+pub use oxkeeper_live_tree::survey::{ChildSize, Sizes};
 use serde::Serialize;
 
 use crate::ensemble::{Inspector, QueryError, Server, Unreachable, followers_first};

@@ -11,9 +11,9 @@
 //! | [`delete`], [`prune`] | delete a subtree, or its old and empty znodes |
 //! | [`import`] | writes the znodes of an export |
 //! | [`mirror`] | copies a tree and follows its changes |
-//! | [`paced`] | measures and searches a subtree within limits |
 //! | [`protect`] | changes the ACLs of a subtree |
 //! | [`restore`] | plans a restore, and applies it in multis that check versions |
+//! | [`survey`] | measures and searches a subtree within limits |
 
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
 
@@ -26,11 +26,11 @@ pub mod keeper;
 pub mod link;
 pub mod lockdown;
 pub mod mirror;
-pub mod paced;
 pub mod path;
 pub mod protect;
 pub mod prune;
 pub mod quota;
 pub mod restore;
+pub mod survey;
 pub mod walk;
 pub mod write;

@@ -18,10 +18,8 @@ use std::collections::{HashSet, VecDeque};
 use std::hash::BuildHasher;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use oxkeeper_client::{Error, ErrorCode, Stat};
-use tokio::time::{Instant, sleep_until};
 
 pub use self::options::{Options, Order};
 pub use self::pair::{Pair, depth_first};
@@ -36,8 +34,6 @@ use crate::path::{graft, join, parent};
 const WINDOW: usize = 4096;
 /// A round requests no further data once it expects this many bytes.
 const WINDOW_BYTES: u64 = 8 << 20;
-/// A paced walk spreads the requests of one second over at least this many rounds.
-const ROUNDS_PER_SECOND: u32 = 10;
 /// Maximum number of children that a sorted walk lists with their stats, which triple the memory.
 const MAX_STATS: u64 = 100_000;
 
@@ -89,13 +85,9 @@ pub struct Walk<'a> {
     gone_level: Option<usize>,
     /// Whether the servers may have lists with stats.
     has_stats: bool,
-    /// The numbers of znodes that were ever added to `todo`, and to `ready`.
-    admitted: u64,
+    /// The number of znodes that were ever added to `ready`.
     visited: u64,
-    next_round: Instant,
     repeats: u32,
-    /// Whether the limit on the number of znodes has left some out.
-    pub is_truncated: bool,
     /// The znodes that [`Walk::next`] has returned with an error.
     pub refused: Vec<Failed>,
 }
@@ -120,11 +112,8 @@ impl<'a> Walk<'a> {
             after_branch: None,
             gone_level: None,
             has_stats: link.extensions,
-            admitted: count as u64,
             visited: 0,
-            next_round: Instant::now(),
             repeats: 0,
-            is_truncated: false,
             refused: Vec::new(),
         };
         walk.report();
@@ -140,9 +129,6 @@ impl<'a> Walk<'a> {
     pub async fn next_any(&mut self) -> Result<Option<Znode>, Failed> {
         while self.ready.is_empty() && !(self.window.is_empty() && self.todo.is_empty()) {
             self.receive().await?;
-            if self.options.limits.is_some() {
-                sleep_until(self.next_round).await;
-            }
             self.send();
             self.report();
             // The session's task sends the round now, so the server works while the caller does.
@@ -201,17 +187,10 @@ impl<'a> Walk<'a> {
 
     /// Hands on the complete znodes at the front, and sends the next step of those that follow.
     fn send(&mut self) {
-        let limits = self.options.limits;
-        let paced = limits.map(|it| (it.per_second / ROUNDS_PER_SECOND) as usize);
-        let mut free = paced.unwrap_or(WINDOW).clamp(1, WINDOW);
-        let (mut bytes, mut stats, mut is_all_listed) = (0, 0, true);
+        let (mut free, mut bytes, mut is_all_listed) = (WINDOW, 0, true);
         while free > 0
             && let Some(mut visit) = self.take_next()
         {
-            if matches!(visit.step, Step::List(_)) && self.admitted >= self.max_znodes() {
-                self.is_truncated |= visit.znode.children() > 0;
-                visit.step = self.step_after_list();
-            }
             if visit.step == Step::Done && self.window.is_empty() && self.ready.len() < WINDOW {
                 self.hand_on(visit.znode);
                 continue;
@@ -220,7 +199,7 @@ impl<'a> Walk<'a> {
             free -= 1;
             visit.reply = match visit.step {
                 Step::Stat => {
-                    (stats, is_all_listed) = (stats + 1, false);
+                    is_all_listed = false;
                     Some(requests::stat(&self.link, &znode.path, options))
                 }
                 Step::List(list) => {
@@ -234,10 +213,6 @@ impl<'a> Walk<'a> {
                 Step::Content | Step::Done => None,
             };
             self.window.push(visit);
-        }
-        if let Some(limits) = limits {
-            self.next_round =
-                Instant::now() + Duration::from_secs(stats) / limits.per_second.max(1);
         }
     }
 
@@ -261,10 +236,7 @@ impl<'a> Walk<'a> {
     }
 
     fn hand_on(&mut self, znode: Znode) {
-        if self.options.order == Order::BreadthFirst {
-            let children = znode.error.is_none().then(|| self.admit_children(&znode));
-            self.todo.extend(children.flatten());
-        } else if self.gone_level.is_some_and(|level| level < znode.level) {
+        if self.gone_level.is_some_and(|level| level < znode.level) {
             return;
         }
         self.gone_level = znode.is_gone().then_some(znode.level);
@@ -364,12 +336,10 @@ impl<'a> Walk<'a> {
             (rest.seen, rest.is_rest) = (std::mem::take(&mut visit.seen), true);
             Todo::Visit(rest)
         });
-        visit.znode.listing = Some(Arc::new(Listing { parent: path, names, stats }));
+        let (count, listing) = (names.len(), Arc::new(Listing { parent: path, names, stats }));
+        visit.znode.listing = Some(listing.clone());
         visit.step = self.step_after_list();
-        match self.options.order {
-            Order::BreadthFirst => [None, None],
-            Order::Sorted | Order::Unsorted => [self.admit_children(&visit.znode), rest],
-        }
+        [Some(Todo::Siblings(listing, 0..count, level + 1)), rest]
     }
 
     fn take_refusal(&mut self, visit: &mut Visit, error: Error) -> Result<(), Failed> {
@@ -406,9 +376,8 @@ impl<'a> Walk<'a> {
             || options.watch
             || options.lists_leaves
             || is_uncounted();
-        let is_too_wide = options.limits.is_some_and(|limits| children > limits.children);
         let max_stats = if options.order == Order::Unsorted { WINDOW as u64 } else { MAX_STATS };
-        if !is_listed || is_too_wide || znode.level == options.levels {
+        if !is_listed || children > options.max_children || znode.level == options.levels {
             self.step_after_list()
         } else if options.watch {
             Step::List(List::Names)
@@ -421,20 +390,6 @@ impl<'a> Walk<'a> {
 
     fn step_after_list(&self) -> Step {
         if self.options.data || self.options.acl { Step::Content } else { Step::Done }
-    }
-
-    /// Returns as many of the listed children of `znode` as the limit allows.
-    fn admit_children(&mut self, znode: &Znode) -> Option<Todo> {
-        let listing = znode.listing.clone()?;
-        let count = listing.names.len() as u64;
-        let allowed = count.min(self.max_znodes().saturating_sub(self.admitted));
-        self.is_truncated |= allowed < count;
-        self.admitted += allowed;
-        (allowed > 0).then(|| Todo::Siblings(listing, 0..allowed as usize, znode.level + 1))
-    }
-
-    fn max_znodes(&self) -> u64 {
-        self.options.limits.map_or(u64::MAX, |limits| limits.znodes)
     }
 }
 

@@ -53,8 +53,6 @@ pub enum Answer<'a> {
     Remark(String),
     /// One more row of what only the plain shell has: for programs, and for people.
     Row(Value, String),
-    /// A table that only the plain shell has, for programs and for people.
-    Table { names: &'static [&'static str], rows: Vec<Vec<Value>> },
 }
 
 /// Puts answers into words. Results go to stdout, all else to stderr.

@@ -228,7 +228,7 @@ impl Presenter for ZkCli {
                 self.line(&format!("printwatches is {}", if on { "on" } else { "off" }));
             }
             Answer::Remark(text) => self.line(&text),
-            Answer::Help | Answer::Row(..) | Answer::Table { .. } => {
+            Answer::Help | Answer::Row(..) => {
                 unreachable!("the reference does not know '{}'", command.spec.name)
             }
         }

@@ -12,8 +12,8 @@ use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Table, block_on, output, terminal};
 use oxkeeper_common::escape;
 use oxkeeper_host::units::{duration, plain_count};
-use oxkeeper_live_tree::paced::Limits;
 use oxkeeper_live_tree::path::graft;
+use oxkeeper_live_tree::survey::Limits;
 
 use crate::ask::AskArgs;
 use crate::listing;

@@ -9,15 +9,15 @@ use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Table, block_on, output, terminal};
 use oxkeeper_common::escape;
 use oxkeeper_host::units::{parse_timeout, plain_count};
-use oxkeeper_live_tree::paced::{self, Limits};
 use oxkeeper_live_tree::path::{graft, join};
+use oxkeeper_live_tree::survey::{self, Limits};
 
 use crate::ask::AskArgs;
 use crate::listing;
 
 const AFTER_HELP: &str = "\
 An Oxkeeper server computes exact sizes for the super user (--auth, --jaas or --cert). Otherwise, \
-and for Apache ZooKeeper, the command walks the tree at up to 10,000 znodes per second, and leaves \
+and for Apache ZooKeeper, the command walks the tree, and leaves \
 out what ACLs forbid. A figure that begins with >= is a lower bound.
 
 DATA is the size of the znodes' data in bytes, without their names and the server's overhead.
@@ -44,7 +44,7 @@ pub struct SizesArgs {
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
     /// Stop walking the tree after this many znodes
-    #[arg(long, default_value = "500000", value_name = "N")]
+    #[arg(long, default_value = "10000000", value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     max_znodes: u64,
     /// Stop walking the tree after this time
@@ -69,8 +69,8 @@ pub fn run(args: &SizesArgs) -> Result<ExitCode, Failure> {
         };
         // The walk also explains a path that the server has rejected.
         let (znodes, time) = (args.max_znodes, args.max_time);
-        let limits = Limits { znodes, children: znodes, time, ..Limits::default() };
-        let walk = async |client: &_| paced::sizes(client, &path, limit, &limits).await;
+        let limits = Limits { znodes, children: znodes, time };
+        let walk = async |client: &_| survey::sizes(client, &path, limit, &limits).await;
         let mut sizes = listing::with_session(&inspector, &ensemble, &path, walk).await?;
         if !sizes.is_complete {
             sizes.problems.extend(unavailable.problems);

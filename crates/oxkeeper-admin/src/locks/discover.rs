@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use oxkeeper_api::queries::LOCKS;
 use oxkeeper_client::{Client, Error};
-use oxkeeper_live_tree::paced::{Limits, walk};
 use oxkeeper_live_tree::path::{contains, join, parent};
+use oxkeeper_live_tree::survey::{Limits, walk};
 use oxkeeper_live_tree::walk::Znode;
 use oxkeeper_state::locks::{Listed, Listing, Summary, Tally, names};
 use serde::Serialize;
@@ -162,7 +162,10 @@ pub async fn discover_by_walk(
 ) -> Result<Discovered, Error> {
     let mut parents = Parents::default();
     let mut add = |znode: &Znode| {
-        if let Some(stat) = znode.stat {
+        // Other znodes do not count, and would take memory for each parent in the tree.
+        let may_count =
+            names::split(znode.name()).is_some() || names::leases_beside(znode.name()).is_some();
+        if let Some(stat) = znode.stat.filter(|stat| may_count || stat.ephemeral_owner != 0) {
             parents.add(&znode.path, stat.ephemeral_owner != 0, stat.ctime);
         }
         ControlFlow::Continue(())

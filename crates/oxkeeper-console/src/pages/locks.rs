@@ -6,7 +6,7 @@ use oxkeeper_admin::answers::session_id;
 use oxkeeper_admin::join_all;
 use oxkeeper_admin::locks::{Contender, Discovered, Found, Queue, Rank, Recipe, discover_by_walk};
 use oxkeeper_client::{Client, Error};
-use oxkeeper_live_tree::paced::Limits;
+use oxkeeper_live_tree::survey::Limits;
 
 use super::data::path_form;
 use super::lists;

@@ -1,12 +1,12 @@
 //! The views of the page Data that visit a whole subtree: its sizes, and a search.
 //!
-//! A walk is paced and bounded. It ends when the browser stops loading the page.
+//! A walk is bounded. It ends when the browser stops loading the page.
 
 use std::cmp::Reverse;
 
 use oxkeeper_admin::sizes;
-use oxkeeper_live_tree::paced::{self, Limits, Search, Sizes};
 use oxkeeper_live_tree::path::join;
+use oxkeeper_live_tree::survey::{self, Limits, Search, Sizes};
 
 use super::data::{frame, shell};
 use super::paging::PAGE_ROWS;
@@ -24,26 +24,29 @@ pub async fn sizes(request: Request) -> Outcome {
     let command = format!("oxkeeper sizes {}", quote(path));
     let at_least =
         |is_complete: bool, text: String| if is_complete { text } else { format!("≥ {text}") };
-    let ranking =
-        |id, title, figure: fn(&paced::ChildSize) -> u64, total: u64, format: fn(u64) -> String| {
-            let mut children = Vec::from_iter(&sizes.largest);
-            children.sort_by_key(|child| Reverse(figure(child)));
-            let mut table = Table::new(&["Child", ">With its descendants"]);
-            for child in children.into_iter().take(LARGEST) {
-                let link = Span::code(child.name.as_str())
-                    .to(href("sizes", &[("path", &join(path, &child.name))]));
-                let value = Cell::from(at_least(child.is_complete, format(figure(child))));
-                table.row([link.into(), value.bar(figure(child) as f64, total as f64)]);
-            }
-            let nothing = match sizes.children {
-                0 => Block::empty(
-                    "No children",
-                    "The largest subtrees below this znode would be ranked here.",
-                ),
-                _ => Block::empty("Unavailable", "The children were not visited."),
-            };
-            Panel::new(id, title).source(now_ms(), command.as_str()).table_or(table, nothing)
+    let ranking = |id,
+                   title,
+                   figure: fn(&survey::ChildSize) -> u64,
+                   total: u64,
+                   format: fn(u64) -> String| {
+        let mut children = Vec::from_iter(&sizes.largest);
+        children.sort_by_key(|child| Reverse(figure(child)));
+        let mut table = Table::new(&["Child", ">With its descendants"]);
+        for child in children.into_iter().take(LARGEST) {
+            let link = Span::code(child.name.as_str())
+                .to(href("sizes", &[("path", &join(path, &child.name))]));
+            let value = Cell::from(at_least(child.is_complete, format(figure(child))));
+            table.row([link.into(), value.bar(figure(child) as f64, total as f64)]);
+        }
+        let nothing = match sizes.children {
+            0 => Block::empty(
+                "No children",
+                "The largest subtrees below this znode would be ranked here.",
+            ),
+            _ => Block::empty("Unavailable", "The children were not visited."),
         };
+        Panel::new(id, title).source(now_ms(), command.as_str()).table_or(table, nothing)
+    };
     let totals = Panel::new("totals", "Subtree")
         .source(now_ms(), command.as_str())
         .problems(&sizes.problems)
@@ -80,7 +83,7 @@ async fn measure(request: &Request, path: &str) -> Result<(Sizes, String), Probl
         }
     }
     let session = request.login().account.session(request).await?;
-    let walked = paced::sizes(&session.client, path, LARGEST, &Limits::default()).await;
+    let walked = survey::sizes(&session.client, path, LARGEST, &Limits::default()).await;
     Ok((walked.map_err(|error| explain(request, path, &error))?, method))
 }
 
@@ -105,7 +108,7 @@ pub async fn search(request: Request) -> Outcome {
     }
     let session = request.login().account.session(&request).await?;
     let wanted = Search { text: text.to_owned(), in_data, max_matches: PAGE_ROWS };
-    let found = paced::search(&session.client, path, &wanted, &limits).await;
+    let found = survey::search(&session.client, path, &wanted, &limits).await;
     let found = found.map_err(|error| explain(&request, path, &error))?;
     let mut table = Table::new(&["Path", "Found in", ">Children", ">Data"]);
     for it in &found.matches {

@@ -1,7 +1,5 @@
 //! Says which znodes a walk visits, in which order, and what it reads of them.
 
-use crate::paced::Limits;
-
 /// The order of a walk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
@@ -9,8 +7,6 @@ pub enum Order {
     Sorted,
     /// Depth first, with siblings in any order. A long list is visited page by page.
     Unsorted,
-    /// Level by level, with siblings sorted by name. Only [`Options::limits`] bound its memory.
-    BreadthFirst,
 }
 
 /// The options of a walk. Begin with one of the constants.
@@ -34,8 +30,8 @@ pub struct Options {
     pub lists_leaves: bool,
     /// The subtrees to leave out, unless they are tops.
     pub skipped: Vec<&'static str>,
-    /// The size and the pace of the walk. The caller enforces [`Limits::time`].
-    pub limits: Option<Limits>,
+    /// A znode with more children than this is not listed.
+    pub max_children: u64,
     /// The first word of the progress messages. If it is empty, there are none.
     pub verb: &'static str,
 }
@@ -63,7 +59,7 @@ impl Options {
             watch: false,
             lists_leaves: false,
             skipped: Vec::new(),
-            limits: None,
+            max_children: u64::MAX,
             verb: "Listing",
         }
     }

@@ -44,13 +44,10 @@ async fn every_order_visits_each_znode_of_a_random_tree_once() {
     }
     create(&client, &paths, |path| path.into()).await;
     paths.sort_by(|one, other| depth_first(one, other));
-    let mut by_level = paths.clone();
-    by_level.sort_by_key(|path| path.matches('/').count());
     for (extensions, options) in [(true, Options::DATA), (false, Options::PATHS)] {
         let link = Link { extensions, ..Link::new(&client) };
         let walk = |order| Walk::new(&link, "/t", Options { order, ..options.clone() });
         assert_eq!(paths_of(walk(Order::Sorted)).await, paths);
-        assert_eq!(paths_of(walk(Order::BreadthFirst)).await, by_level);
         let (mut unsorted, mut left) = (walk(Order::Unsorted), HashSet::<_>::from_iter(&paths));
         while let Some(Znode { path, .. }) = unsorted.next_child_first().await.unwrap() {
             assert!(path == "/t" || left.contains(&parent(&path).to_owned()), "{path}");

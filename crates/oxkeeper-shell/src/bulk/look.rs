@@ -4,11 +4,10 @@ use std::cmp::Reverse;
 
 use oxkeeper_client::perms;
 use oxkeeper_live_tree::acl::{of_anyone, or_open};
-use oxkeeper_live_tree::paced::{contains, fits};
+use oxkeeper_live_tree::survey::{contains, fits};
 use oxkeeper_live_tree::walk::{Options, Znode};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::answer::Answer;
 use crate::fail::{Done, Fail};
 use crate::run::Run;
 
@@ -83,12 +82,21 @@ pub async fn du(run: &Run<'_>) -> Done {
         let (all_znodes, all_bytes) = &mut sums[znode.level];
         (*all_znodes, *all_bytes) = (*all_znodes + znodes, *all_bytes + bytes);
         if znode.level <= levels && znodes > 0 {
-            rows.push((Reverse(bytes), znode.path, znodes));
+            rows.push((Reverse(bytes), Box::<str>::from(znode.path), znodes));
         }
     }
     rows.sort_unstable();
-    let row = |(Reverse(bytes), path, znodes)| vec![json!(znodes), json!(bytes), json!(path)];
-    let rows = rows.into_iter().map(row).collect();
-    run.show(Answer::Table { names: &["znodes", "bytes", "path"], rows })?;
+    // A parent may have millions of children, so the table is not built in memory.
+    let width =
+        |most: Option<u64>, heading: &str| most.unwrap_or(0).to_string().len().max(heading.len());
+    let first = width(rows.iter().map(|(_, _, znodes)| *znodes).max(), "znodes");
+    let second = width(rows.first().map(|(Reverse(bytes), ..)| *bytes), "bytes");
+    if !run.show.is_json() {
+        run.row(Value::Null, format!("{:first$}  {:second$}  path", "znodes", "bytes"))?;
+    }
+    for (Reverse(bytes), path, znodes) in rows {
+        let text = format!("{znodes:<first$}  {bytes:<second$}  {path}");
+        run.row(json!({"znodes": znodes, "bytes": bytes, "path": path}), text)?;
+    }
     run.unless_refused(walk.refused)
 }

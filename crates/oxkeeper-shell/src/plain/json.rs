@@ -118,10 +118,6 @@ pub fn values(command: &Parsed, answer: Answer<'_>) -> Vec<Value> {
         Answer::Watches(on) => vec![json!({"printwatches": on})],
         Answer::Remark(text) => vec![json!({"text": text})],
         Answer::Row(value, _) => vec![value],
-        Answer::Table { names, rows } => rows
-            .into_iter()
-            .map(|row| names.iter().map(|name| (*name).to_owned()).zip(row).collect())
-            .collect(),
         Answer::Synced | Answer::QuotaNode(_) | Answer::WatchRemoved { .. } | Answer::Help => {
             Vec::new()
         }

@@ -13,7 +13,7 @@ use oxkeeper_cli_common::{Activity, Table, errln, terminal};
 use oxkeeper_client::{Event, Stat, State};
 use oxkeeper_common::escape;
 use oxkeeper_live_tree::quota::Track;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{errors, json};
 use crate::answer::{Answer, Presenter};
@@ -62,7 +62,7 @@ impl Plain {
     }
 
     fn out(&self, bytes: &[u8]) -> Done {
-        if self.is_terminal {
+        if self.is_terminal && !bytes.is_empty() {
             self.end_progress();
         }
         let mut out = std::io::stdout().lock();
@@ -166,14 +166,6 @@ impl Plain {
             Answer::Remark(text) => self.paragraph(&text),
             Answer::Help => self.help(command),
             Answer::Row(_, text) => self.lines(&[text]),
-            Answer::Table { names, rows } => {
-                let cell = |value: Value| match value.as_str() {
-                    Some(text) => escape::field(text).into_owned(),
-                    None => value.to_string(),
-                };
-                let rows = rows.into_iter().map(|row| row.into_iter().map(cell).collect());
-                self.table(names, rows.collect())
-            }
             Answer::Created { .. }
             | Answer::NoQuota(_)
             | Answer::QuotaNode(_)

@@ -1,14 +1,12 @@
 //! Adds up the znodes and the data below each child of a znode.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use oxkeeper_client::{Client, Error};
 use serde::Serialize;
 
 use super::{Coverage, Limits, Znode, walk};
-use crate::path::strip;
 
 /// The size of a subtree and of its largest branches.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -84,24 +82,33 @@ pub async fn sizes(
     limits: &Limits,
 ) -> Result<Sizes, Error> {
     let (mut all, mut children) = (Tally::default(), 0);
-    let mut branches: BTreeMap<String, Tally> = BTreeMap::new();
+    // The child that is being walked, and the largest of those before it.
+    let (mut current, mut branches) = (None::<(String, Tally)>, Vec::new());
     let mut add = |znode: &Znode| {
         all.add(znode);
-        match strip(top, &znode.path).split('/').nth(1).filter(|name| !name.is_empty()) {
-            Some(name) => branches.entry(name.to_owned()).or_default().add(znode),
-            None => children = znode.children(),
+        if znode.level == 0 {
+            children = znode.children();
+        } else if znode.level == 1 {
+            let finished = current.replace((znode.name().to_owned(), Tally::default()));
+            branches.extend(finished.map(|(name, tally)| tally.size(name)));
+            if branches.len() > 4 * limit {
+                branches = largest(std::mem::take(&mut branches), limit);
+            }
+        }
+        if let Some((_, tally)) = &mut current {
+            tally.add(znode);
         }
         ControlFlow::Continue(())
     };
     let coverage = walk(client, top, limits, false, &mut add).await?;
-    let branches = branches.into_iter().map(|(name, tally)| tally.size(name));
+    branches.extend(current.map(|(name, tally)| tally.size(name)));
     let ChildSize { name: path, znodes, bytes, is_complete } = all.size(top.to_owned());
     Ok(Sizes {
         path,
         znodes,
         bytes,
         children,
-        largest: largest(branches.filter(|child| child.znodes > 0).collect(), limit),
+        largest: largest(branches, limit),
         is_complete,
         server: None,
         zxid: None,
@@ -112,6 +119,7 @@ pub async fn sizes(
 
 /// Keeps the `limit` largest by znodes and the `limit` largest by bytes, ordered by bytes.
 fn largest(mut children: Vec<ChildSize>, limit: usize) -> Vec<ChildSize> {
+    children.retain(|child| child.znodes > 0);
     children.sort_by_key(|child| Reverse((child.znodes, child.bytes)));
     let mut ranked: Vec<_> = children.into_iter().enumerate().collect();
     ranked.sort_by_key(|(_, child)| Reverse((child.bytes, child.znodes)));

@@ -77,6 +77,7 @@ pub async fn search(
         }
     };
     let coverage = walk(client, top, limits, wanted.in_data, &mut test).await?;
+    matches.sort_by_key(|it| it.path.trim_end_matches('/').matches('/').count());
     Ok(Matches { matches, problems: coverage.problems(limits), coverage })
 }
 

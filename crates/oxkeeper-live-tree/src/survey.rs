@@ -1,8 +1,7 @@
-//! Walks a subtree at a limited pace and within limits, for callers that must not burden an
-//! ensemble or wait for a tree of any size.
+//! Walks a subtree within limits, for callers that must not wait for a tree of any size.
 //!
-//! The walk is breadth-first, and sends only standard reads, so the server enforces ACLs. It reads
-//! the stat of a znode before it lists the children. Drop the future to cancel the walk.
+//! The walk is depth-first, so it keeps only the names along its current branch. It sends the same
+//! requests as the shell's `find`, so the server enforces ACLs. Drop the future to cancel it.
 
 mod search;
 mod sizes;
@@ -20,7 +19,7 @@ use tokio::time::{Instant, timeout};
 pub use self::search::{Match, Matches, Search, contains, fits, search};
 pub use self::sizes::{ChildSize, Sizes, sizes};
 use crate::link::{Link, cause};
-use crate::walk::{Options, Order, Walk, Znode};
+use crate::walk::{Options, Walk, Znode};
 
 /// Maximum number of paths in each list of a [`Coverage`].
 const MAX_EXAMPLES: usize = 100;
@@ -28,20 +27,18 @@ const MAX_EXAMPLES: usize = 100;
 /// The limits of one walk.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Maximum number of znodes to visit. It also bounds the names that are kept in memory.
+    /// Maximum number of znodes to visit.
     pub znodes: u64,
-    /// The children of a znode that has more than this many are counted, but not listed.
+    /// The children of a znode that has more than this many are counted, but not listed. This
+    /// bounds the names that are kept in memory.
     pub children: u64,
     /// Maximum duration of the walk.
     pub time: Duration,
-    /// Maximum number of znodes that are visited per second.
-    pub per_second: u32,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        let time = Duration::from_secs(20);
-        Limits { znodes: 100_000, children: 100_000, time, per_second: 10_000 }
+        Limits { znodes: 10_000_000, children: 100_000, time: Duration::from_secs(20) }
     }
 }
 
@@ -88,6 +85,9 @@ pub struct Coverage {
 impl Coverage {
     /// Counts a znode. Any error but a missing or unreadable znode ends the walk.
     fn add(&mut self, znode: &Znode, limits: &Limits) -> Result<(), Stop> {
+        if self.visited >= limits.znodes {
+            return Err(Stop::Znodes);
+        }
         let (path, children) = (&znode.path, znode.children());
         match &znode.error {
             None | Some(Error::Refused(ErrorCode::NoNode)) => {}
@@ -104,7 +104,7 @@ impl Coverage {
             self.unlisted.push(Unlisted { path: path.clone(), children });
         }
         self.visited += u64::from(!znode.is_gone());
-        self.unvisited = self.unvisited + children - 1;
+        self.unvisited = (self.unvisited + children).saturating_sub(1);
         Ok(())
     }
 
@@ -160,11 +160,11 @@ pub async fn walk(
     visit: &mut (dyn FnMut(&Znode) -> ControlFlow<()> + Send),
 ) -> Result<Coverage, Error> {
     let started = Instant::now();
-    let link = Link::new(client);
+    let link = Link { extensions: true, ..Link::new(client) };
     let stat = timeout(limits.time, link.retry(top, || client.exists(top, false))).await;
     stat.map_err(|_| Error::Timeout)?.map_err(cause)?.ok_or(Error::Refused(ErrorCode::NoNode))?;
-    let (order, data) = (Order::BreadthFirst, with_data);
-    let options = Options { order, data, limits: Some(*limits), verb: "", ..Options::STATS };
+    let options =
+        Options { data: with_data, max_children: limits.children, verb: "", ..Options::STATS };
     let mut walk = Walk::new(&link, top, options);
     let mut coverage = Coverage { unvisited: 1, ..Coverage::default() };
     let visit_all = async {
@@ -174,7 +174,7 @@ pub async fn walk(
             coverage.add(&znode, limits)?;
             visit(&znode).continue_value().ok_or(Stop::Matches)?;
         }
-        if walk.is_truncated { Err(Stop::Znodes) } else { Ok(()) }
+        Ok(())
     };
     let left = limits.time.saturating_sub(started.elapsed());
     let stop = timeout(left, visit_all).await.unwrap_or(Err(Stop::Time)).err();

@@ -39,6 +39,15 @@ async fn sizes_list_the_largest_children_by_bytes_and_by_znodes() {
 }
 
 #[tokio::test]
+async fn the_largest_of_many_children_are_kept() {
+    let (_server, client) = tree().await;
+    client.set_data("/t/many/11", Some(b"long"), -1).await.unwrap();
+    client.create("/t/many/2/x", None, &Acl::open_unsafe(), CreateMode::Persistent).await.unwrap();
+    let found = sizes(&client, "/t/many", 1, &Limits::default()).await.unwrap();
+    assert_eq!(rows(&found), [("11", 1, 4, true), ("2", 2, 1, true)]);
+}
+
+#[tokio::test]
 async fn too_many_children_are_counted_without_being_listed() {
     let (_server, client) = tree().await;
     let limits = Limits { children: 10, ..Limits::default() };
@@ -58,9 +67,13 @@ async fn a_walk_stops_at_its_limits_and_says_so() {
     assert_eq!((coverage.visited, coverage.stop), (10, Some(Stop::Znodes)));
     assert!(found.problems[0].contains("limit of 10 znodes"), "{:?}", found.problems);
 
-    let slow = Limits { per_second: 1, time: Duration::from_millis(900), ..Limits::default() };
-    let coverage = sizes(&client, "/t", 5, &slow).await.unwrap().coverage.unwrap();
-    assert!(coverage.visited <= 1 && coverage.stop == Some(Stop::Time), "{coverage:?}");
+    let brief = Limits { time: Duration::from_millis(500), ..Limits::default() };
+    let mut dawdle = |_: &Znode| {
+        std::thread::sleep(brief.time);
+        ControlFlow::Continue(())
+    };
+    let coverage = walk(&client, "/t", &brief, false, &mut dawdle).await.unwrap();
+    assert!(coverage.visited < 36 && coverage.stop == Some(Stop::Time), "{coverage:?}");
     let missing = sizes(&client, "/none", 5, &few).await;
     assert_eq!(missing, Err(Error::Refused(ErrorCode::NoNode)));
 }
