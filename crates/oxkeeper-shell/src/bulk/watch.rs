@@ -1,17 +1,53 @@
 //! `watch`: every change as it happens, with the data before and after.
+//!
+//! The changes that arrive while others are shown wait in a bounded backlog, and are then read
+//! together. If it overflows, the command says so, and compares the subtree with what it has seen.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use jiff::Timestamp;
 use oxkeeper_client::{Error, ErrorCode, Event, EventKind, State};
-use oxkeeper_live_tree::walk::Options;
+use oxkeeper_host::units::plain_count;
+use oxkeeper_live_tree::walk::{Options, Walk};
 use serde_json::{Value, json};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 
 use super::short;
 use crate::fail::{Done, Fail, unless};
 use crate::format::{data_value, verb, verb_text};
 use crate::run::Run;
+
+/// Maximum number of changes that wait to be read. Each takes 40 bytes and its path.
+const MAX_BACKLOG: usize = 200_000;
+
+/// The events that have not been shown yet.
+#[derive(Default)]
+struct Backlog {
+    events: Vec<Event>,
+    /// The number of later changes, which did not fit.
+    skipped: usize,
+}
+
+/// Moves `events` into `backlog`. As a task of its own, it also runs while the output is blocked.
+async fn collect(mut events: mpsc::UnboundedReceiver<Event>, backlog: watch::Sender<Backlog>) {
+    let mut received = Vec::new();
+    while events.recv_many(&mut received, MAX_BACKLOG).await > 0 {
+        backlog.send_modify(|backlog| {
+            for event in received.drain(..) {
+                match is_change(&event) && backlog.events.len() >= MAX_BACKLOG {
+                    true => backlog.skipped += 1,
+                    false => backlog.events.push(event),
+                }
+            }
+        });
+    }
+}
+
+fn is_change(event: &Event) -> bool {
+    matches!(event, Event::Changed { .. })
+}
 
 /// The last known data of each path.
 type Seen = BTreeMap<String, Data>;
@@ -39,12 +75,13 @@ impl Data {
 /// Shows changes until Ctrl-C or the end of the session.
 pub async fn run(run: &Run<'_>) -> Done {
     let (path, recursive) = (run.p.path(), run.is_recursive()?);
-    let mut events = run.client_for(path)?.events();
+    let (backlog, mut collector) = (watch::Sender::default(), JoinSet::new());
+    collector.spawn(collect(run.client_for(path)?.events(), backlog.clone()));
     run.wait(path, run.client.add_watch(path, recursive)).await?;
     let was_on = run.show.is_on();
     run.show.switch(false);
     let done = tokio::select! {
-        done = follow(run, path, &mut events) => done,
+        done = follow(run, path, &backlog) => done,
         _ = tokio::signal::ctrl_c() => Ok(()),
     };
     run.show.switch(was_on);
@@ -54,43 +91,61 @@ pub async fn run(run: &Run<'_>) -> Done {
     done
 }
 
-async fn follow(
-    run: &Run<'_>,
-    top: &str,
-    events: &mut tokio::sync::mpsc::UnboundedReceiver<Event>,
-) -> Done {
+async fn follow(run: &Run<'_>, top: &str, backlog: &watch::Sender<Backlog>) -> Done {
     let mut seen = look(run, top).await?;
     let mut was_lost = false;
     loop {
         // Waiting for a change is no work in progress.
         run.show.end_progress();
-        let Some(event) = events.recv().await else { break };
-        match event {
-            Event::Changed { kind, path, zxid } => {
-                let before = seen.remove(&path);
-                let after = match kind {
-                    EventKind::NodeDeleted => None,
-                    _ => read(run, &path).await?,
-                };
-                let change = Change { verb: verb(kind), path: &path, before, after, zxid };
-                change.show(run)?;
-                if let Some(after) = change.after {
-                    seen.insert(path, after);
+        drop(backlog.subscribe().wait_for(|backlog| !backlog.events.is_empty()).await);
+        let Backlog { events, skipped } = backlog.send_replace(Backlog::default());
+        for events in events.chunk_by(|one, next| is_change(one) && is_change(next)) {
+            match events[0] {
+                Event::Changed { .. } => show_changes(run, events, &mut seen).await?,
+                Event::State(State::Connected | State::ConnectedReadOnly) if was_lost => {
+                    was_lost = false;
+                    seen = catch_up(run, top, seen).await?;
                 }
+                Event::State(State::Connecting) => was_lost = true,
+                Event::State(state) if state.is_final() => {
+                    let error = match state {
+                        State::AuthFailed => ErrorCode::AuthFailed,
+                        _ => ErrorCode::SessionExpired,
+                    };
+                    return Err(Fail::Refused(Error::Refused(error), top.to_owned()));
+                }
+                _ => {}
             }
-            Event::State(State::Connected | State::ConnectedReadOnly) if was_lost => {
-                was_lost = false;
-                seen = catch_up(run, top, seen).await?;
-            }
-            Event::State(State::Connecting) => was_lost = true,
-            Event::State(state) if state.is_final() => {
-                let error = match state {
-                    State::AuthFailed => ErrorCode::AuthFailed,
-                    _ => ErrorCode::SessionExpired,
-                };
-                return Err(Fail::Refused(Error::Refused(error), top.to_owned()));
-            }
-            _ => {}
+        }
+        if skipped > 0 {
+            run.show.note(&format!(
+                "warning: the output has fallen behind, and leaves out {}. The znodes that differ \
+                 as a result follow, marked with \"meanwhile\".",
+                plain_count(skipped, "change")
+            ));
+            seen = catch_up(run, top, seen).await?;
+        }
+    }
+}
+
+/// Shows the changes among `events` in their order, and reads their data with pipelined requests.
+async fn show_changes(run: &Run<'_>, events: &[Event], seen: &mut Seen) -> Done {
+    let changes = events.iter().filter_map(|event| match event {
+        Event::Changed { kind, path, zxid } => Some((*kind, path, *zxid)),
+        _ => None,
+    });
+    let existing = changes.clone().filter(|(kind, ..)| *kind != EventKind::NodeDeleted);
+    let paths = existing.map(|(_, path, _)| path.clone()).collect();
+    let mut walk = Some(Walk::of_all(&run.link(), paths, Options::DATA.only_tops()));
+    for (kind, path, zxid) in changes {
+        let after = match kind {
+            EventKind::NodeDeleted => None,
+            _ => read_next(run, &mut walk).await?,
+        };
+        let change = Change { verb: verb(kind), path, before: seen.remove(path), after, zxid };
+        change.show(run)?;
+        if let Some(after) = change.after {
+            seen.insert(path.clone(), after);
         }
     }
     Ok(())
@@ -131,14 +186,17 @@ impl Change<'_> {
         let now = Timestamp::now();
         let [before, after] =
             [&self.before, &self.after].map(|data| data.as_ref().map(|data| &data.preview));
-        let values = match (before, after) {
-            (Some(before), Some(after)) if before != after => format!("  {before} -> {after}"),
-            (_, Some(after)) => format!("  {after}"),
-            (Some(before), None) => format!("  {before}"),
-            (None, None) => String::new(),
-        };
         let (verb, path) = (self.verb, self.path);
-        let text = format!("{} {} {path}{values}", now.strftime("%T%.3f"), verb_text(verb));
+        if !run.show.is_json() {
+            let values = match (before, after) {
+                (Some(before), Some(after)) if before != after => format!("  {before} -> {after}"),
+                (_, Some(after)) => format!("  {after}"),
+                (Some(before), None) => format!("  {before}"),
+                (None, None) => String::new(),
+            };
+            let text = format!("{} {} {path}{values}", now.strftime("%T%.3f"), verb_text(verb));
+            return run.row(Value::Null, text);
+        }
         let mut value = json!({
             "time": format!("{now:.3}"), "event": verb, "path": path,
             "before": before, "after": after,
@@ -149,18 +207,25 @@ impl Change<'_> {
                 value[format!("{prefix}{key}")] = whole;
             }
         }
-        run.row(value, text)
+        run.row(value, String::new())
     }
 }
 
-async fn read(run: &Run<'_>, path: &str) -> Result<Option<Data>, Fail> {
-    let answer = run.wait(path, run.client.get_data(path, false)).await;
-    match unless(ErrorCode::NoNode, answer) {
-        Ok(found) => Ok(found.map(|(data, _)| Data::new(run, data.as_deref()))),
-        Err(fail) if fail.is(ErrorCode::NoAuth) => Ok(None),
+/// Returns the data of the next znode of `walk`, if it can be read. A lost connection ends the walk.
+async fn read_next(run: &Run<'_>, walk: &mut Option<Walk<'_>>) -> Result<Option<Data>, Fail> {
+    let Some(reading) = walk else { return Ok(None) };
+    let znode = match reading.next_any().await {
         // What happened meanwhile is found out when the connection is back.
-        Err(Fail::Refused(Error::ConnectionLoss(_), _)) => Ok(None),
-        Err(fail) => Err(fail),
+        Err((_, Error::ConnectionLoss(_))) => {
+            *walk = None;
+            return Ok(None);
+        }
+        znode => znode?.expect("a walk returns each of its tops"),
+    };
+    match znode.error {
+        None => Ok(Some(Data::new(run, znode.data.as_deref()))),
+        Some(Error::Refused(ErrorCode::NoNode | ErrorCode::NoAuth)) => Ok(None),
+        Some(error) => Err(Fail::Refused(error, znode.path)),
     }
 }
 
