@@ -14,7 +14,10 @@ from dataclasses import replace
 
 import pytest
 
-from compat.support import harness
+from compat.support import bulk, harness
+from compat.support.counting_link import CountingLink
+from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 
 def test_a_script_stops_at_the_first_error_unless_it_is_asked_to_go_on(own):
@@ -158,6 +161,21 @@ def test_a_hanging_connection_attempt_shows_progress(own):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"127.0.0.1:{silent.getsockname()[1]}"
         assert first_notice(replace(own, address=address), "ls", "/").startswith(f"Connecting to {address}")
+
+
+@pytest.mark.parametrize(
+    ("command", "shown"),
+    [("cp /a /b", "Reading /a"), ("setAcl -R /a ip:127.0.0.1:cdrwa", " /a: "), ("prune /a --empty", "Examining /a")],
+)
+def test_a_terminal_shows_progress_after_a_second(own, command, shown):
+    port = int(own.address.rpartition(":")[2])
+    bulk.call_all(connect(port), [ops.create("/a" + "/x" * depth) for depth in range(12)])
+    with (
+        CountingLink(delay_s=0.2) as link,
+        terminal(replace(own, address=link.to(port)), *command.split()) as (_, answer),
+    ):
+        answer(shown, "")
+        answer(" s)", "")
 
 
 def test_slow_commands_on_subtrees_show_progress(own):

@@ -1,4 +1,4 @@
-//! Progress for work that may take more than two seconds.
+//! Progress for work that may take more than a second.
 
 use std::io::IsTerminal;
 use std::path::Path;
@@ -14,8 +14,8 @@ use oxkeeper_host::units::size;
 
 use crate::errln;
 
-/// Work that ends sooner shows no progress.
-const DELAY: Duration = Duration::from_secs(2);
+/// Work that ends sooner shows no progress in a terminal. A file or a pipe waits twice as long.
+const DELAY: Duration = Duration::from_secs(1);
 /// The time between two frames of the spinner in a terminal.
 const FRAME: Duration = Duration::from_millis(120);
 /// The time between two progress lines in a file or a pipe.
@@ -23,8 +23,8 @@ const LINE_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of characters in the bar that shows how much has been read.
 const BAR_WIDTH: usize = 20;
 
-/// Reports on standard error what a command is doing, from two seconds after its creation until it
-/// is dropped. A terminal shows a spinner; a file or a pipe gets a line every ten seconds.
+/// Reports on standard error what a command is doing, until it is dropped. A terminal shows a
+/// spinner after one second. A file or a pipe gets a line after two seconds, and then every ten.
 ///
 /// Drop it before you print the result or ask a question.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl Activity {
             let started = Instant::now();
             let is_terminal = std::io::stderr().is_terminal();
             let mut spinner = None;
-            let mut pause = DELAY;
+            let mut pause = if is_terminal { DELAY } else { 2 * DELAY };
             while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
                 let message = shared.lock().unwrap_or_else(PoisonError::into_inner).clone();
                 let seconds = started.elapsed().as_secs();

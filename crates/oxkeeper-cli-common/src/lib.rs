@@ -10,7 +10,7 @@
 //! | [`OutputArgs`] | the flag `-o json` |
 //! | [`output`], [`out!`], [`outln!`], [`errln!`] | JSON, and printing that never panics |
 //! | [`Table`], [`terminal`] | tables and text that fit the terminal |
-//! | [`Activity`] | the progress of any work that takes more than two seconds |
+//! | [`Activity`] | the progress of any work that takes more than a second |
 //! | [`Out`], [`Format`], [`Verdict`] | buffered output and exit codes of commands that read files |
 //! | [`ProgressBar`] | the progress of reading a long file |
 //! | [`variables`] | environment variables, and the super user's credentials in them |
