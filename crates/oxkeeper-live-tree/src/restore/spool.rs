@@ -62,9 +62,7 @@ impl Spool {
             if space.f_bavail.saturating_mul(space.f_frsize) / 3 < self.missing_bytes {
                 return None;
             }
-            let file = tempfile::tempfile_in(directory).ok()?;
-            file.set_permissions(Permissions::from_mode(0o600)).ok()?;
-            Some((file, directory.clone()))
+            Some((create_in(directory)?, directory.clone()))
         };
         self.file = directories.iter().find_map(create);
         self.file.is_some()
@@ -105,6 +103,13 @@ impl Spool {
         }
         Ok(Some(Cow::Owned(data)))
     }
+}
+
+/// Creates a private file without a name in `directory`, if that is writable.
+pub(crate) fn create_in(directory: &Path) -> Option<File> {
+    let file = tempfile::tempfile_in(directory).ok()?;
+    file.set_permissions(Permissions::from_mode(0o600)).ok()?;
+    Some(file)
 }
 
 /// The directories in which the file may be created, best first.

@@ -2,11 +2,12 @@
 //!
 //! It reads the whole source before it writes, so an unreadable znode or a conflict changes nothing.
 
+use oxkeeper_live_tree::import::Input;
 use oxkeeper_live_tree::path::{chroot, contains, graft, split_connect_string, strip};
 
 use super::export::Source;
 use super::file::Contents;
-use super::import::{Meeting, create};
+use super::import::{Meeting, create, unspooled};
 use super::other::Place;
 use crate::Settings;
 use crate::fail::{Done, Fail};
@@ -45,14 +46,14 @@ async fn copy(run: &Run<'_>, source: &Place, target: &Place, meeting: Meeting) -
         ));
     }
     let reading = source.run(run);
-    let (mut reader, mut znodes) =
-        (Source::open(&reading, &source.top, "Reading").await?, Vec::new());
+    let (mut reader, mut input) =
+        (Source::open(&reading, &source.top, "Reading").await?, Input::default());
     while let Some(znode) = reader.next().await? {
-        znodes.push(znode);
+        input.push(&znode).map_err(unspooled)?;
     }
     let ephemerals = reader.finish(run, "copied")?;
-    let contents = Contents { subtree: source.top.clone(), znodes, ephemerals };
-    create(&target.run(run), contents, &target.top, meeting).await
+    let contents = Contents { subtree: source.top.clone(), ephemerals };
+    create(&target.run(run), contents, input, &target.top, meeting).await
 }
 
 /// Whether the target is in the subtree of the source. One ensemble may have several names, so the

@@ -68,7 +68,7 @@ async fn compare(run: &Run<'_>, there: &Run<'_>, other_top: &str) -> Done {
     let left = run.walk(run.p.path(), options.clone())?;
     let right = there.walk(other_top, Options { verb: "", ..options })?;
     let mut pair = Pair::new([left, right], [run.p.path(), other_top]);
-    let (mut rows, mut refused) = (Vec::new(), Vec::new());
+    let (mut differs, mut refused) = (false, Vec::new());
     while let Some((path, [left, right])) = pair.next().await? {
         let (left, right) = (Content::of(left, &mut refused)?, Content::of(right, &mut refused)?);
         let text = match (&left, &right) {
@@ -82,13 +82,8 @@ async fn compare(run: &Run<'_>, there: &Run<'_>, other_top: &str) -> Done {
         // Only JSON has the whole values.
         let [left, right] = [left, right]
             .map(|side| side.as_ref().filter(|_| run.show.is_json()).map(Content::value));
-        rows.push((path, text, left, right));
-    }
-    run.show.end_progress();
-    rows.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-    let differs = !rows.is_empty();
-    for (path, text, left, right) in rows {
         run.row(json!({"path": path, "left": left, "right": right}), text)?;
+        differs = true;
     }
     run.unless_refused(refused)?;
     if differs { Err(Fail::Code(1)) } else { Ok(()) }

@@ -31,8 +31,6 @@ use oxkeeper_common::{bounded, text};
 use oxkeeper_data_files::snapshot::{EXPORT_VERSION, ExportedZnode, ZnodeKind};
 use oxkeeper_live_tree::import::Znode;
 use oxkeeper_live_tree::path::is_system;
-use oxkeeper_proto::jute::{put_bool, put_buffer, put_long, put_string, put_vec};
-use oxkeeper_proto::{DecodeError, Reader};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -153,14 +151,7 @@ impl<W: Write> Writer<W> {
             }
             Writer::Binary(out, count) => {
                 *count += 1;
-                let mut record = Vec::new();
-                put_string(&mut record, &znode.path);
-                put_buffer(&mut record, znode.data.as_deref());
-                put_vec(&mut record, &znode.acl);
-                put_bool(&mut record, znode.container);
-                put_long(&mut record, znode.ttl);
-                record.extend(znode.counter.to_be_bytes());
-                put_record(out, &record)
+                put_record(out, &znode.encode())
             }
         }
     }
@@ -193,24 +184,25 @@ fn put_record(out: &mut impl Write, record: &[u8]) -> io::Result<()> {
     out.write_all(record)
 }
 
-/// The contents of a file.
+/// The contents of a file, besides its znodes.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Contents {
     /// The path from which the znodes were exported.
     pub subtree: String,
-    /// The znodes to import, parents first.
-    pub znodes: Vec<Znode>,
     /// The number of ephemeral znodes that were left out.
     pub ephemerals: usize,
 }
 
-/// Reads a whole file of any kind.
-pub fn read(source: impl Read) -> Result<Contents, String> {
+/// Receives the znodes of a file, parents first.
+type Sink<'a> = &'a mut dyn FnMut(Znode);
+
+/// Reads a whole file of any kind. Its znodes are valid only if this succeeds.
+pub fn read(source: impl Read, add: Sink<'_>) -> Result<Contents, String> {
     let mut source = BufReader::new(source);
     let begins = source.fill_buf().map_err(|error| error.to_string())?;
     match begins.starts_with(GZIP) {
-        true => read_binary(GzDecoder::new(source)),
-        false => read_lines(source),
+        true => read_binary(GzDecoder::new(source), add),
+        false => read_lines(source, add),
     }
 }
 
@@ -228,7 +220,7 @@ fn unknown_version(version: impl std::fmt::Display) -> String {
 /// A line of the file, and its number.
 type Numbered = (Vec<u8>, usize);
 
-fn read_lines(mut source: impl BufRead) -> Result<Contents, String> {
+fn read_lines(mut source: impl BufRead, add: Sink<'_>) -> Result<Contents, String> {
     let unreadable = |error: io::Error| match error.kind() {
         io::ErrorKind::InvalidData | io::ErrorKind::FileTooLarge => format!("{FOREIGN}: {error}"),
         _ => error.to_string(),
@@ -250,7 +242,7 @@ fn read_lines(mut source: impl BufRead) -> Result<Contents, String> {
     }
     let is_cut_znode = |error: serde_json::Error| error.is_eof() && line.starts_with(ZNODE_START);
     if serde_json::from_slice::<ExportedZnode<'_>>(&line).err().is_none_or(is_cut_znode) {
-        return read_snapshot_export(std::iter::once(Ok((line, at))).chain(lines));
+        return read_snapshot_export(std::iter::once(Ok((line, at))).chain(lines), add);
     }
     let begin: Begin = serde_json::from_slice(&line).map_err(|_| {
         format!(r#"{FOREIGN}: line {at} is not of the form {{"subtree":"/path","version":1}}"#)
@@ -258,7 +250,7 @@ fn read_lines(mut source: impl BufRead) -> Result<Contents, String> {
     if !(1..=VERSION).contains(&begin.version) {
         return Err(unknown_version(begin.version));
     }
-    let mut znodes = Vec::new();
+    let mut count = 0;
     while let Some((line, at)) = lines.next().transpose()? {
         let line = str::from_utf8(&line).map_err(|_| text::Error::NotUtf8(at).to_string())?;
         if let Ok(End { end }) = serde_json::from_str(line) {
@@ -268,11 +260,12 @@ fn read_lines(mut source: impl BufRead) -> Result<Contents, String> {
                     return Err(format!("line {at}: a second export begins. Split the file there"));
                 }
             }
-            return whole(begin.subtree, znodes, end);
+            return whole(begin.subtree, count, end);
         }
         let wrong = |what: String| format!("line {at}: {what}");
         let line: Line = serde_json::from_str(line).map_err(|error| wrong(error.to_string()))?;
-        znodes.push(line.znode().map_err(wrong)?);
+        add(line.znode().map_err(wrong)?);
+        count += 1;
     }
     Err(CUT.to_owned())
 }
@@ -281,8 +274,9 @@ fn read_lines(mut source: impl BufRead) -> Result<Contents, String> {
 /// znodes and those below `/zookeeper` are left out.
 fn read_snapshot_export(
     lines: impl Iterator<Item = Result<Numbered, String>>,
+    add: Sink<'_>,
 ) -> Result<Contents, String> {
-    let mut contents = Contents { subtree: "/".to_owned(), znodes: Vec::new(), ephemerals: 0 };
+    let mut contents = Contents { subtree: "/".to_owned(), ephemerals: 0 };
     let mut lacks_end = false;
     for (number, line) in lines.enumerate() {
         let (line, at) = line?;
@@ -316,7 +310,7 @@ fn read_snapshot_export(
             continue;
         }
         let acl = znode.acl.ok_or_else(|| wrong("the znode has no ACL".to_owned()))?;
-        contents.znodes.push(Znode {
+        add(Znode {
             path,
             data: znode.data.map(Cow::into_owned),
             acl: parse_entries(&acl).map_err(wrong)?,
@@ -334,18 +328,17 @@ fn read_snapshot_export(
     Ok(contents)
 }
 
-fn whole(subtree: String, znodes: Vec<Znode>, end: u64) -> Result<Contents, String> {
-    match znodes.len() as u64 == end {
-        true => Ok(Contents { subtree, znodes, ephemerals: 0 }),
+fn whole(subtree: String, count: u64, end: u64) -> Result<Contents, String> {
+    match count == end {
+        true => Ok(Contents { subtree, ephemerals: 0 }),
         false => Err(format!(
-            "the file has {} znodes, but its end marker says {end}. If you have edited the file, \
-             correct the number in its last line",
-            znodes.len()
+            "the file has {count} znodes, but its end marker says {end}. If you have edited the file, \
+             correct the number in its last line"
         )),
     }
 }
 
-fn read_binary(mut source: impl Read) -> Result<Contents, String> {
+fn read_binary(mut source: impl Read, add: Sink<'_>) -> Result<Contents, String> {
     let cut = |error: io::Error| match error.kind() {
         io::ErrorKind::UnexpectedEof => CUT.to_owned(),
         _ => error.to_string(),
@@ -370,33 +363,21 @@ fn read_binary(mut source: impl Read) -> Result<Contents, String> {
         if read == len { Ok(record) } else { Err(CUT.to_owned()) }
     };
     let subtree = String::from_utf8(next()?).map_err(|_| FOREIGN.to_owned())?;
-    let mut znodes = Vec::new();
+    let mut count = 0;
     loop {
         let record = next()?;
         if record.is_empty() {
             break;
         }
-        znodes.push(znode(&record, version).map_err(|error| {
-            format!("the file is damaged at znode {}: {error}", znodes.len() + 1)
-        })?);
+        count += 1;
+        let damaged = |error| format!("the file is damaged at znode {count}: {error}");
+        add(Znode::decode(&record, version > 1).map_err(damaged)?);
     }
     let mut end = [0; 8];
     source.read_exact(&mut end).map_err(cut)?;
     // Reads the checksum too.
     io::copy(&mut source, &mut io::sink()).map_err(cut)?;
-    whole(subtree, znodes, u64::from_be_bytes(end))
-}
-
-fn znode(record: &[u8], version: u32) -> Result<Znode, DecodeError> {
-    let mut reader = Reader::new(record);
-    Ok(Znode {
-        path: reader.string()?.into_owned(),
-        data: reader.buffer()?.map(<[u8]>::to_vec),
-        acl: reader.vec()?,
-        container: reader.bool()?,
-        ttl: reader.long()?,
-        counter: if version == 1 { 0 } else { reader.int()?.cast_unsigned() },
-    })
+    whole(subtree, count, u64::from_be_bytes(end))
 }
 
 #[cfg(test)]
@@ -404,6 +385,20 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    /// A file with its znodes.
+    #[derive(Debug, PartialEq)]
+    struct Contents {
+        subtree: String,
+        znodes: Vec<Znode>,
+        ephemerals: usize,
+    }
+
+    fn read(source: impl Read) -> Result<Contents, String> {
+        let mut znodes = Vec::new();
+        let file = super::read(source, &mut |znode| znodes.push(znode))?;
+        Ok(Contents { subtree: file.subtree, znodes, ephemerals: file.ephemerals })
+    }
 
     fn written(is_binary: bool, znodes: &[Znode]) -> Vec<u8> {
         let mut out = Vec::new();

@@ -8,7 +8,9 @@ use std::io;
 
 use oxkeeper_client::{Error, ErrorCode};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_live_tree::import::{Options, Placed, Written, Znode, compare, find_too_large, write};
+use oxkeeper_live_tree::import::{
+    Input, Options, Stopped, Written, Znode, compare, find_too_large, write,
+};
 use oxkeeper_live_tree::path::{graft, without_trailing_slash};
 use serde_json::json;
 
@@ -52,36 +54,43 @@ pub async fn run(run: &Run<'_>) -> Done {
     let target = run.p.args.get(1).map(|path| without_trailing_slash(path));
     target.map_or(Ok(()), check_path)?;
     let name = &run.p.args[0];
+    // After the first znode that cannot be added, the rest of the file is only checked.
+    let (mut input, mut added) = (Input::default(), Ok(()));
+    let mut add = |znode: Znode| {
+        if added.is_ok() {
+            added = check_place(&znode).and_then(|()| input.push(&znode).map_err(unspooled));
+        }
+    };
     let file = match name.as_str() {
-        "-" => read(io::stdin().lock()),
+        "-" => read(io::stdin().lock(), &mut add),
         name => {
             run.show.progress(&format!("Reading {name}"));
-            File::open(name).map_err(|error| error.to_string()).and_then(read)
+            File::open(name).map_err(|error| error.to_string()).and_then(|it| read(it, &mut add))
         }
     };
     let contents = file.map_err(|error| format!("cannot import {name}: {error}"))?;
+    added?;
     let target = graft(target.unwrap_or(&contents.subtree), "/");
-    create(run, contents, &target, meeting).await
+    create(run, contents, input, &target, meeting).await
 }
 
-/// Creates `contents` at `target`, and reports the result.
+/// Creates the znodes of `input` at `target`, and reports the result.
 pub(super) async fn create(
     run: &Run<'_>,
     contents: Contents,
+    input: Input,
     target: &str,
     meeting: Meeting,
 ) -> Done {
-    let (Contents { subtree: top, znodes, ephemerals }, link) = (contents, run.link());
+    let (Contents { subtree: top, ephemerals }, link) = (contents, run.link());
     let (done, source, conflict) = match run.p.spec.name {
         "cp" => ("copied", "source", COPY_CONFLICT),
         _ => ("imported", "file", IMPORT_CONFLICT),
     };
     check_path(target)?;
-    let placed =
-        znodes.into_iter().map(|znode| place(target, znode)).collect::<Result<Vec<_>, _>>()?;
-    let (reserved, placed): (Vec<_>, Vec<_>) =
-        placed.into_iter().partition(|(path, _)| link.is_system(path) && !link.is_system(target));
-    if !reserved.is_empty() && meeting != Meeting::Skip {
+    let (has_root, overwrites) = (top == "/" || target == "/", meeting == Meeting::Overwrite);
+    let mut found = compare(&link, input, target, Options { has_root, overwrites }).await?;
+    if found.reserved > 0 && meeting != Meeting::Skip {
         return Err(Fail::advice(
             format!(
                 "nothing was {done}: the {source} would write to /zookeeper, which is reserved"
@@ -89,10 +98,6 @@ pub(super) async fn create(
             "Choose another path, or pass -x skip to leave those znodes out.",
         ));
     }
-    let parents = placed.iter().filter(|(_, znode)| znode.counter > 0);
-    let counters = parents.map(|(path, znode)| (path.clone(), znode.counter)).collect();
-    let (has_root, overwrites) = (top == "/" || target == "/", meeting == Meeting::Overwrite);
-    let mut found = compare(&link, placed, Options { has_root, overwrites }).await?;
     if let Some(path) = found.doubtful {
         return Err(Fail::advice(
             format!(
@@ -103,18 +108,18 @@ pub(super) async fn create(
              run `setAcl --inherit` on it. Then repeat the command with -x overwrite.",
         ));
     }
-    if meeting == Meeting::Fail && !found.other.is_empty() {
-        let other = found.other.into_iter();
-        let other = other.map(|(path, _)| (path, Error::Refused(ErrorCode::NodeExists)));
+    if meeting == Meeting::Fail && found.other.count() > 0 {
+        let conflicting = |znode: Znode| (znode.path, Error::Refused(ErrorCode::NodeExists));
+        let other = found.other.read().map_err(unspooled)?.map(|znode| znode.map(conflicting));
         return Err(Fail::Partly {
             what: conflict,
             hint: "Pass -x skip to keep them, or -x overwrite to replace them.",
-            paths: other.collect(),
+            paths: other.collect::<io::Result<_>>().map_err(unspooled)?,
         });
     }
     let skipped =
-        reserved.len() + if overwrites { 0 } else { std::mem::take(&mut found.other).len() };
-    if let Some((path, bytes)) = find_too_large(&link, &found.missing, &found.other).await? {
+        found.reserved + if overwrites { 0 } else { std::mem::take(&mut found.other).count() };
+    if let Some((path, bytes)) = find_too_large(&link, &found).await? {
         return Err(Fail::advice(
             format!(
                 "nothing was {done}: {path} is too large. It needs a request of {bytes} bytes, \
@@ -126,28 +131,27 @@ pub(super) async fn create(
             ),
         ));
     }
-    if let Some((first, _)) = found.missing.first().filter(|(path, _)| path != "/") {
+    if let Some(first) = found.first_missing.as_deref().filter(|path| *path != "/") {
         run.make_parents(first).await?;
     }
     let resume = format!("Not all znodes were {done}. Run the same command again to continue.");
     let unfinished = Unfinished::new(run, resume);
-    let Written { created, overwritten, failed, uncounted } =
-        write(&link, found.missing, found.other, counters).await?;
+    let (same, locked, first_locked) = (found.same, found.locked, found.first_locked.take());
+    let Written { created, overwritten, failed, uncounted } = write(&link, found).await?;
     unfinished.finish();
-    let same = found.same;
     let text = format!(
         "{} created, {overwritten} overwritten, {skipped} skipped, {same} already existed",
         plain_count(created, "znode")
     );
     let value = json!({"created": created, "overwritten": overwritten, "skipped": skipped,
-        "same": same, "locked_down": found.locked, "failed": failed.len()});
+        "same": same, "locked_down": locked, "failed": failed.len()});
     run.show.end_progress();
     let shown = run.row(value, text);
     note_ephemerals(run.show.as_ref(), ephemerals);
-    if let Some(first) = found.first_locked {
+    if let Some(first) = first_locked {
         run.show.note(&format!(
             "A lock-down decides the ACL of {}, such as {first}, in place of the {source}.",
-            plain_count(found.locked, "znode")
+            plain_count(locked, "znode")
         ));
     }
     match failed.is_empty() {
@@ -167,8 +171,25 @@ pub(super) async fn create(
     }
 }
 
-/// Computes the path that a znode of the file gets below `target`.
-fn place(target: &str, znode: Znode) -> Result<Placed, Fail> {
+/// Explains an error of the temporary file.
+pub(super) fn unspooled(error: io::Error) -> Fail {
+    Fail::advice(
+        format!("cannot keep the znodes in a temporary file: {error}"),
+        "Set TMPDIR to a directory with enough space for twice their data.",
+    )
+}
+
+impl From<Stopped> for Fail {
+    fn from(stopped: Stopped) -> Fail {
+        match stopped {
+            Stopped::Request(failed) => failed.into(),
+            Stopped::Spool(error) => unspooled(error),
+        }
+    }
+}
+
+/// Fails unless a znode of the file is the target or below it.
+fn check_place(znode: &Znode) -> Done {
     if !znode.path.is_empty() {
         // Without its leading slash, the path would end up next to the target instead of below it.
         check_path(&znode.path).map_err(|_| {
@@ -179,6 +200,5 @@ fn place(target: &str, znode: Znode) -> Result<Placed, Fail> {
             )
         })?;
     }
-    let path = graft(target, &znode.path);
-    Ok((path, znode))
+    Ok(())
 }
