@@ -1,7 +1,7 @@
 //! Walks a subtree within limits, for callers that must not wait for a tree of any size.
 //!
-//! The walk is depth-first, so it keeps only the names along its current branch. It sends the same
-//! requests as the shell's `find`, so the server enforces ACLs. Drop the future to cancel it.
+//! The walk is depth-first, so it keeps only the names along its current branch. It is pipelined
+//! like the shell's `find`, and the server enforces ACLs. Drop the future to cancel it.
 
 mod search;
 mod sizes;

@@ -376,7 +376,8 @@ impl<'a> Walk<'a> {
             || options.watch
             || options.lists_leaves
             || is_uncounted();
-        let max_stats = if options.order == Order::Unsorted { WINDOW as u64 } else { MAX_STATS };
+        let saves_memory = options.order == Order::Unsorted || options.max_children < u64::MAX;
+        let max_stats = if saves_memory { WINDOW as u64 } else { MAX_STATS };
         if !is_listed || children > options.max_children || znode.level == options.levels {
             self.step_after_list()
         } else if options.watch {

@@ -30,7 +30,8 @@ pub struct Options {
     pub lists_leaves: bool,
     /// The subtrees to leave out, unless they are tops.
     pub skipped: Vec<&'static str>,
-    /// A znode with more children than this is not listed.
+    /// A znode with more children than this is not listed. With such a limit, only short lists
+    /// are read with their stats, which triple the memory.
     pub max_children: u64,
     /// The first word of the progress messages. If it is empty, there are none.
     pub verb: &'static str,
