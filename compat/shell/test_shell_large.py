@@ -4,6 +4,7 @@ import contextlib
 import json
 import subprocess
 import threading
+import time
 from dataclasses import replace
 from pathlib import Path
 
@@ -125,6 +126,16 @@ def test_a_fault_at_the_end_of_a_long_import_changes_nothing(own):
     conflict = own.run("import", "file")
     assert conflict.returncode == 1 and "/big/8999" in conflict.stderr and own.ok("ls", "/big") == "8999\n"
     assert own.ok("import", "-x", "overwrite", "-", script=text).startswith("8999 znodes created, 1 overwritten")
+
+
+def test_the_session_of_an_import_outlasts_a_slow_input(own):
+    text = export_of([{"path": "", "acl": [OPEN]}])
+    streams = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    command = own.command("--timeout", "3s", "import", "-")
+    with subprocess.Popen(command, env=own.environment(), text=True, **streams) as process:
+        time.sleep(5)
+        output, errors = process.communicate(text, timeout=30)
+    assert output.startswith("1 znode created"), errors
 
 
 def test_an_import_in_any_order_of_levels_inherits_a_lock_down(own):

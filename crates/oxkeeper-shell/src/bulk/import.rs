@@ -4,7 +4,7 @@
 //! repeated. Conflicts, and a znode that is too large, are found before anything is changed.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, IsTerminal};
 
 use oxkeeper_client::{Error, ErrorCode};
 use oxkeeper_host::units::plain_count;
@@ -13,6 +13,7 @@ use oxkeeper_live_tree::import::{
 };
 use oxkeeper_live_tree::path::{graft, without_trailing_slash};
 use serde_json::json;
+use tokio::task::spawn_blocking;
 
 use super::file::{Contents, read};
 use super::{Unfinished, note_ephemerals};
@@ -53,7 +54,22 @@ pub async fn run(run: &Run<'_>) -> Done {
     let meeting = Meeting::of(run)?;
     let target = run.p.args.get(1).map(|path| without_trailing_slash(path));
     target.map_or(Ok(()), check_path)?;
-    let name = &run.p.args[0];
+    let name = run.p.args[0].clone();
+    if name != "-" {
+        run.show.progress(&format!("Reading {name}"));
+    }
+    // The session must stay alive during a long read. Only a terminal is read here, because after
+    // Ctrl-C another thread would go on taking the keys.
+    let (contents, input) = match name == "-" && io::stdin().is_terminal() {
+        true => load(&name)?,
+        false => spawn_blocking(move || load(&name)).await.map_err(|it| it.to_string())??,
+    };
+    let target = graft(target.unwrap_or(&contents.subtree), "/");
+    create(run, contents, input, &target, meeting).await
+}
+
+/// Reads and checks the whole file `name`, or with `-` standard input.
+fn load(name: &str) -> Result<(Contents, Input), Fail> {
     // After the first znode that cannot be added, the rest of the file is only checked.
     let (mut input, mut added) = (Input::default(), Ok(()));
     let mut add = |znode: Znode| {
@@ -61,17 +77,12 @@ pub async fn run(run: &Run<'_>) -> Done {
             added = check_place(&znode).and_then(|()| input.push(&znode).map_err(unspooled));
         }
     };
-    let file = match name.as_str() {
+    let file = match name {
         "-" => read(io::stdin().lock(), &mut add),
-        name => {
-            run.show.progress(&format!("Reading {name}"));
-            File::open(name).map_err(|error| error.to_string()).and_then(|it| read(it, &mut add))
-        }
+        _ => File::open(name).map_err(|error| error.to_string()).and_then(|it| read(it, &mut add)),
     };
     let contents = file.map_err(|error| format!("cannot import {name}: {error}"))?;
-    added?;
-    let target = graft(target.unwrap_or(&contents.subtree), "/");
-    create(run, contents, input, &target, meeting).await
+    added.map(|()| (contents, input))
 }
 
 /// Creates the znodes of `input` at `target`, and reports the result.
