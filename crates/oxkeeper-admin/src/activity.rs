@@ -20,7 +20,6 @@ use crate::answers::{Connection, HIDDEN_PATHS, Metrics, Mode, SessionId, session
 use crate::ensemble::{Inspector, METRICS, QueryError, Server};
 use crate::join_all;
 use crate::missing_answers::hidden_paths;
-use crate::sessions::connections_of;
 
 /// Request counts or rates. A field is `None` if the server does not count it separately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -214,10 +213,8 @@ impl Activity {
         if let Ok(answer) = inspector.ask_in_detail(server, &command, lacks_details).await {
             return Ok(Activity::of_json(&answer));
         }
-        let (metrics, connections) = tokio::join!(
-            inspector.ask(server, &METRICS),
-            connections_of(inspector, server, sessions)
-        );
+        let (metrics, connections) =
+            tokio::join!(inspector.ask(server, &METRICS), inspector.connections(server, sessions));
         if let (Err(_), Err(error)) = (&metrics, &connections) {
             return Err(error.clone());
         }

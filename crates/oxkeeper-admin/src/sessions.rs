@@ -7,10 +7,9 @@ mod pages;
 mod selection;
 mod watches;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use oxkeeper_api::queries;
 use serde::{Serialize, Serializer};
 
 pub use self::ended::{Ended, EndedSession};
@@ -22,7 +21,7 @@ pub use self::watches::Watch;
 use crate::activity::Activity;
 use crate::answers::settings::Settings;
 use crate::answers::{Connection, Mode, SessionId};
-use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, QueryError, SETTINGS, Server};
+use crate::ensemble::{Ensemble, Inspector, QueryError, SETTINGS, Server};
 use crate::missing_answers::{MissingAnswers, hidden_paths};
 use crate::{join_all, now_ms};
 
@@ -281,22 +280,7 @@ async fn connections(
     let mut asked = Vec::new();
     for server in servers {
         let (inspector, server, ids) = (inspector.clone(), server.clone(), wanted.sessions.clone());
-        asked.push(async move { connections_of(&inspector, &server, ids.as_ref()).await });
+        asked.push(async move { inspector.connections(&server, ids.as_ref()).await });
     }
     join_all(asked).await
-}
-
-/// Asks for the connections of `sessions`, or for all. A server that cannot select them sends all.
-pub(crate) async fn connections_of(
-    inspector: &Inspector,
-    server: &Server,
-    sessions: Option<&BTreeSet<SessionId>>,
-) -> Result<Vec<Connection>, QueryError> {
-    if sessions.is_some() {
-        match inspector.ask_own(server, &queries::CONNECTIONS.request().about(sessions)).await {
-            Err(error) if pages::allows_fallback(&error) => {}
-            answer => return Ok(Connection::all_of_json(&answer?)),
-        }
-    }
-    inspector.ask(server, &CONNECTIONS).await
 }

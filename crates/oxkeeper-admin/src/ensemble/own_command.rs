@@ -2,20 +2,45 @@
 //!
 //! Nothing is sent to Apache ZooKeeper, which would log a warning for each unknown command.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use oxkeeper_api::queries::Request;
+use oxkeeper_api::queries::{self, Request};
 use oxkeeper_client::{Access, diagnostics};
 use oxkeeper_host::http::StatusCode;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::{Inspector, QueryError, Server, Unreachable};
+use super::{CONNECTIONS, Inspector, QueryError, Server, Unreachable};
 use crate::admin_server::{AdminError, Answer};
+use crate::answers::{Connection, SessionId};
 use crate::join_all;
 
+impl QueryError {
+    /// Whether the commands that copy a whole list are worth trying after this error. They are not
+    /// sent to a server that is merely slow or busy.
+    pub(crate) fn allows_fallback(&self) -> bool {
+        !matches!(self, QueryError::Unreachable(_) | QueryError::Rejected(_))
+    }
+}
+
 impl Inspector {
+    /// Asks for the connections of `sessions`, or for all. A server that cannot select them sends all.
+    pub(crate) async fn connections(
+        &self,
+        server: &Server,
+        sessions: Option<&BTreeSet<SessionId>>,
+    ) -> Result<Vec<Connection>, QueryError> {
+        if sessions.is_some() {
+            match self.ask_own(server, &queries::CONNECTIONS.request().about(sessions)).await {
+                Err(error) if error.allows_fallback() => {}
+                answer => return Ok(Connection::all_of_json(&answer?)),
+            }
+        }
+        self.ask(server, &CONNECTIONS).await
+    }
+
     /// Asks one server through its AdminServer, or else through its client port. `server` must come
     /// from [`Inspector::look`] or [`Inspector::introduce`], which tell Oxkeeper from other servers.
     ///

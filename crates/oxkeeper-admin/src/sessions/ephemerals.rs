@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use oxkeeper_api::queries::{EPHEMERAL_PAGE, SESSION_PAGE};
 
-use super::pages::{self, Range, Rest, allows_fallback};
+use super::pages::{self, Range, Rest};
 use super::{Detail, Selection};
 use crate::answers::{Dump, SessionId};
 use crate::ensemble::{DUMP, Inspector, QueryError, Server, Unreachable};
@@ -79,7 +79,7 @@ pub(super) async fn ask<'a>(
     }
     for index in 0..errors.len() {
         let (server, error) = &mut errors[index];
-        if !allows_fallback(error) {
+        if !error.allows_fallback() {
             continue;
         }
         *error = match inspector.ask(server, &DUMP).await {

@@ -11,12 +11,6 @@ use crate::ensemble::{Inspector, QueryError, Server};
 /// The paths of up to this many sessions are listed one by one. For more, one listing is faster.
 const MAX_SEPARATE_SESSIONS: usize = 64;
 
-/// Whether the commands that copy a whole list are worth trying after this error. They are not
-/// sent to a server that is merely slow or busy.
-pub(super) fn allows_fallback(error: &QueryError) -> bool {
-    !matches!(error, QueryError::Unreachable(_) | QueryError::Rejected(_))
-}
-
 /// The part of a listing to read.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Range<'a> {

@@ -8,7 +8,7 @@ use oxkeeper_api::queries::answers::FoundWatch;
 use oxkeeper_api::queries::{WATCH_COUNT_PAGE, WATCH_PAGE, WATCHERS};
 use serde::Serialize;
 
-use super::pages::{self, Range, allows_fallback};
+use super::pages::{self, Range};
 use super::{Detail, Selection};
 use crate::answers::{SessionId, session_id};
 use crate::ensemble::{Inspector, QueryError, Server, WATCHES};
@@ -62,7 +62,7 @@ async fn ask(
     wanted: Selection,
 ) -> Result<List, QueryError> {
     match in_pages(&inspector, &server, &wanted).await {
-        Err(error) if allows_fallback(&error) => at_once(&inspector, &server, &wanted).await,
+        Err(error) if error.allows_fallback() => at_once(&inspector, &server, &wanted).await,
         result => result,
     }
 }
