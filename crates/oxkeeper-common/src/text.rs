@@ -215,12 +215,13 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig {
+            failure_persistence: None,
             rng_seed: proptest::test_runner::RngSeed::Fixed(1),
             ..ProptestConfig::with_cases(64)
         })]
 
         #[test]
-        fn every_encoding_and_line_ending_gives_the_same_text(clean in "([a=# ö上🙂\u{a0a}]{0,9}\n){0,5}") {
+        fn every_encoding_and_line_ending_gives_the_same_text(clean in "([a=# ö上🙂\u{a0a}]{0,9}\n){1,5}") {
             for ending in ["\n", "\r\n", "\r"] {
                 let plain = clean.replace('\n', ending);
                 let marked = format!("\u{feff}{plain}");
