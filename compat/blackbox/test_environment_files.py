@@ -216,3 +216,14 @@ def test_the_server_inherits_the_state_of_the_shell(run, tmp_path, has_relative_
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.kill(int(process.name), signal.SIGKILL)
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["JVMFLAGS=-Xmx1g {}", 'JVMFLAGS="{} -Dlog=${{a.b}}"', 'set -x\nJVMFLAGS="{}"', 'JVMFLAGS="{}"; echo $JVMFLAGS'],
+)
+def test_a_command_that_only_inspects_prints_no_password(run, tmp_path, text):
+    (tmp_path / "java.env").write_text(text.format("-Dzookeeper.ssl.keyStore.password=hush"))
+    for words in ["check-config"], ["control", "status"]:
+        done = run(*words)
+        assert done.stdout + done.stderr and "hush" not in done.stdout + done.stderr, done

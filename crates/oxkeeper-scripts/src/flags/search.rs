@@ -71,10 +71,14 @@ pub fn sources_a_file(line: &str) -> bool {
     })
 }
 
+/// Whether a variable with flags in `env` contains `text`.
+pub fn is_set(text: &str, env: &ScriptEnv) -> bool {
+    VARIABLES.iter().any(|(name, _)| env.value(name).contains(text))
+}
+
 /// Returns the names of the settings in `text` that no variable with flags in `env` has.
 pub fn missing<'a>(text: &'a str, env: &ScriptEnv) -> Vec<&'a str> {
-    let is_set = |name: &str| VARIABLES.iter().any(|(it, _)| env.value(it).contains(name));
     let words = lines(text).into_iter().flat_map(|(_, line)| flags(line));
     let names = words.filter_map(property::split).map(|(name, _)| name);
-    names.filter(|name| property::is_setting(name) && !is_set(name)).collect()
+    names.filter(|name| property::is_setting(name) && !is_set(name, env)).collect()
 }

@@ -97,6 +97,9 @@ impl Parser<'_> {
             Some('=') => Some(self.value()?),
             Some(_) => return Err("it appends with +=. Write the whole value in one assignment"),
             None if is_exported && self.blanks_before_more().is_none() => None,
+            None if is_exported => {
+                return Err("it is not a plain export. Write one NAME=value after each `export`");
+            }
             None => return Err(NO_ASSIGNMENT),
         };
         Ok(Statement { line, name, value, is_exported })

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use oxkeeper_admin::text::quote_literal;
+use oxkeeper_cli_common::errln;
 use oxkeeper_common::bounded;
 use rustix::fs::{MemfdFlags, Mode, memfd_create};
 use rustix::process::{Resource, Rlimit, geteuid, getrlimit, setrlimit, umask};
@@ -74,8 +75,20 @@ pub fn run_files(
     files.retain(|file| check_form(file).map_err(|finding| findings.push(finding)).is_ok());
     let mut command = Command::new(bash);
     command.args(["--norc", "-c", &script(&dir, &files, purpose)]).args(arguments);
-    let report = prepare(&mut command, &files, purpose, env).and_then(|()| run(command));
-    match report.and_then(|report| apply(&report, purpose, env)) {
+    let outputs = prepare(&mut command, &files, purpose, env).and_then(|()| run(command));
+    let result = outputs.and_then(|[report, printed]| {
+        let (mut found, printed) =
+            (apply(&report, purpose, env)?, String::from_utf8_lossy(&printed));
+        if found.is_empty() {
+            found.extend(printed.lines().find_map(|message| dropped_statement(message, env)));
+        }
+        // Bash's messages and traces quote the files, which may hold passwords.
+        if purpose == Purpose::Act && found.is_empty() && !printed.is_empty() {
+            errln!("{}", printed.trim_end());
+        }
+        Ok(found)
+    });
+    match result {
         Ok(found) => findings.extend(found),
         Err(error) => findings.push(Finding::error(format!(
             "Bash cannot run the environment files of {}: {error}",
@@ -182,13 +195,36 @@ fn other_owner(files: &[PathBuf]) -> io::Result<Option<(u32, u32)>> {
     Ok(found.first().map(|it| (it.uid(), if it.gid() == 0 { NOGROUP } else { it.gid() })))
 }
 
-/// Runs Bash and returns the report of `source.bash`.
-fn run(mut command: Command) -> io::Result<Vec<u8>> {
+/// Runs Bash, and returns the report of `source.bash` and all that the files have printed.
+fn run(mut command: Command) -> io::Result<[Vec<u8>; 2]> {
     // A pipe would stay open as long as any background job that a file has started.
-    let mut output = File::from(memfd_create("environment", MemfdFlags::CLOEXEC)?);
-    command.stdout(output.try_clone()?).status()?;
-    output.rewind()?;
-    bounded::read_from(output, bounded::TEXT)
+    let create = || memfd_create("environment", MemfdFlags::CLOEXEC).map(File::from);
+    let (report, printed) = (create()?, create()?);
+    // In another locale, Bash translates its messages.
+    command.env("LC_ALL", "C").stdout(report.try_clone()?).stderr(printed.try_clone()?).status()?;
+    let read =
+        |mut file: File| file.rewind().and_then(|()| bounded::read_from(file, bounded::TEXT));
+    Ok([read(report)?, read(printed)?])
+}
+
+/// Returns an error if `message` is one with which Bash drops a statement or a part of it, and goes
+/// on. The error does not quote the message.
+fn dropped_statement(message: &str, env: &ScriptEnv) -> Option<Finding> {
+    let (file, rest) = message.split_once(": line ").filter(|(file, _)| file.contains('/'))?;
+    let (line, text) = rest.split_once(": ").filter(|(line, _)| line.parse::<u32>().is_ok())?;
+    // systemd needs no quotes, and may have passed the same flags on.
+    let is_lost_flag = text.starts_with('-') && !search::is_set(text.split(": ").next()?, env);
+    let cause = if is_lost_flag || text.ends_with("not a valid identifier") {
+        "has a value with blanks outside quotes. Write NAME=\"value\""
+    } else if text.ends_with("bad substitution") {
+        "has a ${...} that is not a variable. Put it into single quotes"
+    } else if ["syntax error", "unexpected EOF", "(error token"].iter().any(|it| text.contains(it))
+    {
+        "has a syntax error. Correct it"
+    } else {
+        return None;
+    };
+    Some(Finding::error(format!("{file} line {line} {cause}, because Bash drops its flags")))
 }
 
 /// Takes the variables of a report into `env`, and its limits into this process. Returns the errors

@@ -88,6 +88,7 @@ fn without_a_shell_any_other_statement_is_refused_with_its_line() {
         ("if true; then\nA=secret\nfi", "is a command"),
         ("ulimit -n 4096", "is a command"),
         ("export -n A", "is a command"),
+        ("export A secret", "one NAME=value"),
         ("A=\"secret\nB=2", "not closed"),
         ("A='secret\nB=2", "not closed"),
     ] {
@@ -303,4 +304,24 @@ proptest! {
         env.read(&format!("A={}\n", quote_literal(&value)));
         prop_assert_eq!(env.value("A"), value);
     }
+}
+
+#[test]
+fn a_statement_that_bash_drops_stops_the_start_and_is_not_quoted() {
+    let broken = directory_with("other.sh", format!("if then\nJVMFLAGS={ENFORCE}\n"));
+    for (text, place) in [
+        (format!("JVMFLAGS=\"-Dlog=${{a.b}} {SUPER}\""), "java.env line 1"),
+        (format!("\nJVMFLAGS=\"-Xmx$((2*0.5))m {SUPER}\""), "java.env line 2"),
+        (format!("A={SUPER}\nJVMFLAGS=-Xmx1g $A"), "java.env line 2"),
+        (format!("A={SUPER}\nexport JVMFLAGS=-Xmx1g $A"), "java.env line 2"),
+        (format!("declare -x JVMFLAGS=-Xmx1g {SUPER}"), "java.env line 1"),
+        (format!("JVMFLAGS=-Xmx1g {SUPER} && export JVMFLAGS"), "java.env line 1"),
+        (format!("f() {{\nJVMFLAGS=-Xmx1g {SUPER}\n:\n}}\nf"), "java.env line 2"),
+        (format!(". {}/other.sh\n:", broken.path().display()), "other.sh line 1"),
+    ] {
+        let error = start_in_bash("java.env", &text, &[]).unwrap_err();
+        assert!(error.contains(place) && !error.contains("super:abc"), "{text}: {error}");
+    }
+    let harmless = format!("JVMFLAGS=\"-Dhost=$(no-such-command) {ENFORCE}\"\n. /no/such/file");
+    assert!(start_in_bash("java.env", harmless, &[]).unwrap().concat().contains("enforce.auth"));
 }
