@@ -57,7 +57,7 @@ pub fn report(failure: &Failure, options: Options, command: &[String]) -> u8 {
 /// terminal. A script returns the exit code of its last failure, or 0.
 pub fn run_with(settings: Settings, options: Options, command: &[String]) -> u8 {
     let typed = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-    let runtime = match runtime(command) {
+    let runtime = match runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
             let failure = Failure::new(format!("cannot start the shell: {error}"))
@@ -77,12 +77,10 @@ pub fn run_with(settings: Settings, options: Options, command: &[String]) -> u8 
     code
 }
 
-/// Where the session lives. A single command has nothing to do while it waits; a second thread would only cost time.
-pub(crate) fn runtime(command: &[String]) -> io::Result<Runtime> {
-    match command.is_empty() {
-        true => Builder::new_multi_thread().worker_threads(1).enable_all().build(),
-        false => Builder::new_current_thread().enable_all().build(),
-    }
+/// Starts the runtime. The session has a thread of its own, so that its pings go on while the
+/// command waits for the reader of its output.
+pub(crate) fn runtime() -> io::Result<Runtime> {
+    Builder::new_multi_thread().worker_threads(1).enable_all().build()
 }
 
 fn new_shell(settings: Settings, options: Options, show: &Arc<Plain>) -> Shell {
@@ -285,7 +283,7 @@ mod tests {
 
     /// Runs lines without a server; checks how the answer to the last one begins, and the exit code.
     fn check(lines: &[&str], begin: &str, code: u8) {
-        let runtime = runtime(&[]).unwrap();
+        let runtime = runtime().unwrap();
         let told = Arc::new(Told::default());
         let settings =
             Settings { timeout: Duration::from_millis(500), ..Settings::new("127.0.0.1:1") };

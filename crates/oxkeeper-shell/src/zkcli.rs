@@ -22,7 +22,7 @@ use crate::{Dialect, Settings, format, plain};
 /// survives, and events have no zxid.
 pub fn run(settings: Settings, command: &[String], old: bool) -> u8 {
     let show = Arc::new(ZkCli { old, watches: AtomicBool::new(true) });
-    match plain::runtime(command) {
+    match plain::runtime() {
         Ok(runtime) => {
             let code = talk(&runtime, settings, command, &show);
             // The session is left to its timeout: scripts take short locks that way.
