@@ -71,3 +71,11 @@ def test_a_subtree_goes_to_another_ensemble_and_back(own, tmp_path):
     own.ok("create", "/jail")
     own.chroot("/jail").ok("cp", f"{other.address}/app", "/back")
     assert znodes(own, "/app") == znodes(other, "/app") == znodes(own, "/jail/back")
+
+
+def test_an_ephemeral_znode_is_neither_a_source_nor_a_target(own):
+    own.ok("create", "/lasting", "same")
+    for line in "cp /lock /copy", "cp /lasting /lock", "cp -x overwrite /lasting /lock":
+        refused = own.run(script=f"create -e /lock same\n{line}\n")
+        assert refused.returncode == 1 and "/lock is ephemeral" in refused.stderr, refused
+    assert "1 skipped" in own.ok(script="create -e /lock same\ncp -x skip /lasting /lock\n")

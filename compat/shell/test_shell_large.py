@@ -145,3 +145,25 @@ def test_an_import_in_any_order_of_levels_inherits_a_lock_down(own):
     (own.home / "file").write_text(export_of([{"path": path, "acl": [OPEN]} for path in paths]))
     done = json.loads(own.ok("import", "-o", "json", "file", "/locked/big"))
     assert done["created"] == done["locked_down"] == len(paths)
+
+
+@pytest.mark.parametrize("words", [["ls", "-R", "/a"], ["export", "/a"]])
+def test_the_session_outlasts_a_reader_that_pauses(own, words):
+    with connect(port_of(own)) as client:
+        bulk.call_all(client, [ops.create("/a"), *(ops.create(f"/a/{number:040}") for number in range(20_000))])
+        bulk.call_all(client, [ops.create("/a/z"), ops.create("/a/z/last")])
+    streams = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    command = own.command("--timeout", "3s", *words)
+    with subprocess.Popen(command, env=own.environment(), text=True, **streams) as process:
+        time.sleep(6)
+        output, errors = process.communicate(timeout=30)
+    assert process.returncode == 0 and "/z/last" in output, errors
+
+
+def test_an_import_does_not_deny_a_write_that_it_cannot_read_back(own):
+    leaves = [{"path": f"/{number}", "acl": ["ip:10.0.0.1:cdrwa"]} for number in range(200)]
+    (own.home / "file").write_text(export_of([{"path": "", "acl": [OPEN]}, *leaves]))
+    with CountingLink(cuts=[250]) as link:
+        done = replace(own, address=link.to(port_of(own))).run("import", "file")
+    assert len(own.ok("ls", "/big").split()) == 200
+    assert done.returncode == 1 and "may have been written" in done.stderr, done

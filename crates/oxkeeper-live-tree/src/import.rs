@@ -16,6 +16,7 @@ use oxkeeper_proto::{DecodeError, Reader};
 
 pub use self::spool::Spool;
 use crate::acl::is_alike;
+use crate::keeper::is_ephemeral;
 use crate::link::{Failed, Link, is_lost};
 use crate::lockdown::{Above, Choice, Inherited, to_send};
 use crate::path::{graft, parent};
@@ -163,6 +164,8 @@ pub struct Found {
     /// The first znode that would inherit another ACL than its marked one in the file, which does
     /// not show its origin. It may be a lock-down of its own, or an outdated copy.
     pub doubtful: Option<String>,
+    /// The first znode that is ephemeral on the servers, and would take its content away with it.
+    pub ephemeral: Option<String>,
 }
 
 /// The facts about an import that [`compare`] needs.
@@ -273,11 +276,16 @@ impl Comparison {
             (Choice::Live, Some(acl)) => acl,
             _ => znode.acl.as_slice(),
         };
+        let is_temporary = live.stat.as_ref().is_some_and(is_ephemeral);
+        if is_temporary {
+            found.ephemeral.get_or_insert_with(|| path.to_owned());
+        }
         // One that cannot be read is not known to be the same.
-        let is_same = live_acl.is_some_and(|live_acl| {
-            has_same_data(&znode, &live.data, options.has_root)
-                && (matches!(choice, Choice::Live) || sorted(wanted) == sorted(live_acl))
-        });
+        let is_same = !is_temporary
+            && live_acl.is_some_and(|live_acl| {
+                has_same_data(&znode, &live.data, options.has_root)
+                    && (matches!(choice, Choice::Live) || sorted(wanted) == sorted(live_acl))
+            });
         let is_written = is_missing || (options.overwrites && !is_same);
         let below = above.below(&znode.acl, live_acl.filter(|_| !is_written).unwrap_or(wanted));
         if is_parent && !below.is_open() {

@@ -48,10 +48,15 @@ async fn copy(run: &Run<'_>, source: &Place, target: &Place, meeting: Meeting) -
     let reading = source.run(run);
     let (mut reader, mut input) =
         (Source::open(&reading, &source.top, "Reading").await?, Input::default());
+    let mut has_top = false;
     while let Some(znode) = reader.next().await? {
+        has_top = true;
         input.push(&znode).map_err(unspooled)?;
     }
     let ephemerals = reader.finish(run, "copied")?;
+    if !has_top {
+        return Err(format!("nothing was copied, because {} is ephemeral", source.top).into());
+    }
     let contents = Contents { subtree: source.top.clone(), ephemerals };
     create(&target.run(run), contents, input, &target.top, meeting).await
 }

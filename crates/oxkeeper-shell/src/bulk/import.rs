@@ -109,6 +109,12 @@ pub(super) async fn create(
             "Choose another path, or pass -x skip to leave those znodes out.",
         ));
     }
+    if let Some(path) = found.ephemeral.take().filter(|_| meeting != Meeting::Skip) {
+        return Err(Fail::advice(
+            format!("nothing was {done}, because {path} is ephemeral, and ends with its session"),
+            "Delete it, or pass -x skip to keep it.",
+        ));
+    }
     if let Some(path) = found.doubtful {
         return Err(Fail::advice(
             format!(
@@ -173,6 +179,16 @@ pub(super) async fn create(
                    and DELETE on these znodes.",
             paths: uncounted,
         }),
+        // After a lost reply, the create that is repeated meets its own znode.
+        false if failed.iter().all(|(_, it)| *it == Error::Refused(ErrorCode::NodeExists)) => {
+            Err(Fail::Partly {
+                what: "these znodes exist now, but differ or cannot be read. They may have been \
+                       written by another client, or before a lost connection:",
+                hint: "Run the same command again as the super user to compare them, or with \
+                       -x skip to keep them.",
+                paths: failed,
+            })
+        }
         false => Err(Fail::Partly {
             what: "these znodes were not written:",
             hint: "Remove the cause and run the same command again. If the ACL of a new znode \
