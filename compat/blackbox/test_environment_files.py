@@ -142,20 +142,22 @@ def shared():
 @pytest.mark.parametrize("owned", ["java.env", "."])
 def test_root_inspects_the_files_of_another_user_as_that_user(run, tmp_path, shared, owned):
     (shared / "zoo.cfg").write_text((tmp_path / "zoo.cfg").read_text())
-    (shared / "java.env").write_text(
-        'echo "ran as $(id -u):$(id -G):$UNWANTED." >&2; JVMFLAGS=-Dzookeeper.forceSync=no'
-    )
+    runs = shared / "runs"
+    runs.touch()
+    runs.chmod(0o666)
+    (shared / "java.env").write_text(f'echo "$(id -u):$(id -G):$UNWANTED" >>{runs}; JVMFLAGS=-Dzookeeper.forceSync=no')
     os.chown(shared / owned, 4711, 4712)
     done = run("check-config", shared / "zoo.cfg")
-    assert "ran as 4711:4712:." in done.stderr and "forceSync=no" in done.stdout, done
-    assert "ran as 4711:4712:." in run("control", "--config", shared, "status").stderr
+    assert set(runs.read_text().split()) == {"4711:4712:"} and "forceSync=no" in done.stdout, done
+    runs.write_text("")
+    run("control", "--config", shared, "status")
+    assert set(runs.read_text().split()) == {"4711:4712:"}
 
+    runs.write_text("")
     (shared / "zookeeper-env.sh").touch()
     os.chown(shared / "zookeeper-env.sh", 4713, 4713)
     done = run("check-config", shared / "zoo.cfg")
-    assert done.returncode == 2 and "several users" in " ".join(done.stdout.split()) and "ran as" not in done.stderr, (
-        done
-    )
+    assert done.returncode == 2 and "several users" in " ".join(done.stdout.split()) and not runs.read_text(), done
 
 
 @needs_root
