@@ -13,7 +13,7 @@ pub enum Answer<'a> {
     Data { path: &'a str, data: Option<Vec<u8>>, stat: Stat },
     /// Names of the children, sorted.
     Children { path: &'a str, names: Vec<String>, stat: Stat },
-    /// The next paths of a subtree.
+    /// The next paths of a subtree. As text, a command may draw or describe them.
     Paths(Vec<String>),
     /// The stat was asked for.
     Stat { path: &'a str, stat: Stat },

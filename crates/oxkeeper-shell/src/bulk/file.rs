@@ -253,7 +253,10 @@ fn read_lines(mut source: impl BufRead, add: Sink<'_>) -> Result<Contents, Strin
     let mut count = 0;
     while let Some((line, at)) = lines.next().transpose()? {
         let line = str::from_utf8(&line).map_err(|_| text::Error::NotUtf8(at).to_string())?;
-        if let Ok(End { end }) = serde_json::from_str(line) {
+        let parsed = serde_json::from_str::<Line>(line);
+        if parsed.is_err()
+            && let Ok(End { end }) = serde_json::from_str(line)
+        {
             for rest in lines {
                 let (line, at) = rest?;
                 if serde_json::from_slice::<Begin>(&line).is_ok() {
@@ -263,7 +266,7 @@ fn read_lines(mut source: impl BufRead, add: Sink<'_>) -> Result<Contents, Strin
             return whole(begin.subtree, count, end);
         }
         let wrong = |what: String| format!("line {at}: {what}");
-        let line: Line = serde_json::from_str(line).map_err(|error| wrong(error.to_string()))?;
+        let line = parsed.map_err(|error| wrong(error.to_string()))?;
         add(line.znode().map_err(wrong)?);
         count += 1;
     }

@@ -8,8 +8,12 @@ use oxkeeper_live_tree::survey::{contains, fits};
 use oxkeeper_live_tree::walk::{Options, Znode};
 use serde_json::{Value, json};
 
+use crate::answer::Answer;
 use crate::fail::{Done, Fail};
 use crate::run::Run;
+
+/// The number of lines that `du` prints with one system call.
+const LINES_AT_ONCE: usize = 1024;
 
 fn levels(run: &Run<'_>) -> Result<Option<usize>, Fail> {
     let Some(text) = run.p.value("L") else { return Ok(None) };
@@ -27,18 +31,20 @@ pub async fn tree(run: &Run<'_>) -> Done {
     let levels = levels(run)?.unwrap_or(usize::MAX);
     let mut walk = run.walk(run.p.path(), Options { levels, ..Options::PATHS })?;
     // For each ancestor below the top, what stands in its column.
-    let mut columns = Vec::new();
+    let (mut columns, mut lines) = (Vec::new(), Vec::new());
     while let Some(znode) = walk.next().await? {
         let mut text = znode.path.clone();
-        if znode.level > 0 {
+        if znode.level > 0 && !run.show.is_json() {
             let (branch, column) =
                 if znode.is_last { ("└── ", "    ") } else { ("├── ", "│   ") };
             columns.truncate(znode.level - 1);
             text = columns.concat() + branch + znode.name();
             columns.push(column);
         }
-        run.row(json!({"path": znode.path}), text)?;
+        lines.push(text);
+        run.show_paths(&mut lines, &walk)?;
     }
+    run.show_paths(&mut lines, &walk)?;
     run.unless_refused(walk.refused)
 }
 
@@ -91,12 +97,18 @@ pub async fn du(run: &Run<'_>) -> Done {
         |most: Option<u64>, heading: &str| most.unwrap_or(0).to_string().len().max(heading.len());
     let first = width(rows.iter().map(|(_, _, znodes)| *znodes).max(), "znodes");
     let second = width(rows.first().map(|(Reverse(bytes), ..)| *bytes), "bytes");
-    if !run.show.is_json() {
+    if run.show.is_json() {
+        for (Reverse(bytes), path, znodes) in rows {
+            run.row(json!({"znodes": znodes, "bytes": bytes, "path": path}), String::new())?;
+        }
+    } else {
         run.row(Value::Null, format!("{:first$}  {:second$}  path", "znodes", "bytes"))?;
-    }
-    for (Reverse(bytes), path, znodes) in rows {
-        let text = format!("{znodes:<first$}  {bytes:<second$}  {path}");
-        run.row(json!({"znodes": znodes, "bytes": bytes, "path": path}), text)?;
+        let line = |(Reverse(bytes), path, znodes): &(Reverse<u64>, Box<str>, u64)| {
+            format!("{znodes:<first$}  {bytes:<second$}  {path}")
+        };
+        for some in rows.chunks(LINES_AT_ONCE) {
+            run.show(Answer::Paths(some.iter().map(line).collect()))?;
+        }
     }
     run.unless_refused(walk.refused)
 }
