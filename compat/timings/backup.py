@@ -1,6 +1,7 @@
 """Backup and restore, beside the snapshot and restore commands of Apache ZooKeeper's AdminServer."""
 
 import shutil
+import time
 from collections.abc import Iterator
 
 from compat.security.certificates import listening
@@ -50,6 +51,8 @@ def _files(plan: Plan, site: Site, tree: Tree) -> Iterator[Row]:
 
     snapshot, restore = _apache(plan, tree)
     yield Row("backup now --file", what, _take(site, tree, "--file", site.directory), _SNAPSHOT, snapshot)
+    # The server refuses a second snapshot within 300 ms, and the command would then pause.
+    time.sleep(0.3)
     yield Row("backup now --store", what, _take(site, tree, *store), _SNAPSHOT, snapshot)
     verified = command(["backup", "verify", *store], prints("No damage was found"), site)
     yield Row("backup verify", what, verified, _RESTORE, restore)

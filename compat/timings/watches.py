@@ -22,7 +22,7 @@ def _changes(tree: Tree) -> Pipeline:
 def _watch_command(site: Site, tree: Tree) -> Sample:
     """Measures the time from the first write until `watch` has shown each znode's new data."""
     words = [harness.binary(), "shell", "--connect", site.address, "watch", ROOT]
-    changes, shown, partial_line = _changes(tree), 0, b""
+    changes, shown, partial_line = _changes(tree), set[bytes](), b""
     process = meter.Process(words, site.directory, _START_LIMIT_S + 2 * site.cap_s)
     with site.connect(is_direct=True) as writer, process.output.open("rb") as output:
 
@@ -31,10 +31,11 @@ def _watch_command(site: Site, tree: Tree) -> Sample:
             return b"ready" in output.read()
 
         def has_shown_all() -> bool:
-            nonlocal shown, partial_line
+            nonlocal partial_line
             lines, _, partial_line = (partial_line + output.read()).rpartition(b"\n")
-            shown += lines.count(_NEW)
-            return shown == tree.count
+            # A change of the root from before the measurement may be shown late, with the new data.
+            shown.update(line.split()[2] for line in lines.splitlines() if _NEW in line)
+            return len(shown) == tree.count
 
         try:
             harness.until(is_watching, _START_LIMIT_S, "`watch` shows a change")
@@ -45,7 +46,7 @@ def _watch_command(site: Site, tree: Tree) -> Sample:
             process.interrupt()
             process.wait()
     process.collect(sample)
-    sample.note = f"{shown / sample.seconds:,.0f} changes a second; CPU includes the start"
+    sample.note = f"{len(shown) / sample.seconds:,.0f} changes a second; CPU includes the start"
     return sample
 
 
