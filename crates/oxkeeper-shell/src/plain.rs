@@ -109,10 +109,17 @@ async fn single(settings: Settings, options: Options, command: &[String]) -> u8 
 
 /// Runs a command until it is done or Ctrl-C is pressed. `watch` hears of that first, and ends well.
 async fn interruptible(command: impl Future<Output = u8>, show: &Plain) -> u8 {
+    tokio::pin!(command);
+    tokio::select! {
+        biased;
+        code = &mut command => return code,
+        _ = tokio::signal::ctrl_c() => {}
+    }
+    // The signal may have arrived between the two polls, so the command gets one more.
     tokio::select! {
         biased;
         code = command => code,
-        _ = tokio::signal::ctrl_c() => {
+        () = std::future::ready(()) => {
             show.note("Interrupted.");
             130
         }
