@@ -60,7 +60,7 @@ def watching(shell, client):
 
 def test_watch_reads_many_changes_in_few_round_trips_and_keeps_their_order(own):
     client, count = connect(port_of(own), timeout_ms=60000), 2000
-    with CountingLink() as link, watching(replace(own, address=link.to(port_of(own))), client) as lines:
+    with CountingLink(0.03) as link, watching(replace(own, address=link.to(port_of(own))), client) as lines:
         before = link.round_trips
         bulk.create_many(client, count, ops.create("/w/########", b"v########"))
         for name in map(bulk.name, range(count)):

@@ -15,6 +15,8 @@ ZNODES = 4000
 #: The round trips that a command may need for a tree of any size, to connect and to examine the servers.
 FIXED = {"migrate import": 60}
 USUALLY_FIXED = 40
+#: Without a delay, the first replies of a burst overtake its last requests, which counts as further round trips.
+DELAY_S = 0.03
 
 
 @pytest.mark.slow
@@ -26,7 +28,7 @@ def test_commands_need_few_round_trips_and_survive_cuts(tmp_path, target_kind):
     for is_cut in False, True:
         for command in site.commands():
             cuts = [requests[command.name] * percent // 100 for percent in (30, 60, 90)] if is_cut else []
-            with CountingLink(cuts=cuts) as link:
+            with CountingLink(DELAY_S, cuts=cuts) as link:
                 done = oxkeeper(*site.words(command, link), seconds=LIMIT_S)
             assert done.code == 0 and command.is_right(done.text), (command.name, is_cut, done.errors)
             assert len(link.cuts) <= 1, command.name
@@ -60,7 +62,7 @@ def test_an_import_of_deep_subtrees_goes_on_after_a_cut(server, tmp_path):
     lines = [{"subtree": "/deep", "version": 2}, *znodes, {"end": len(paths)}]
     (tmp_path / "file").write_text("".join(json.dumps(line) + "\n" for line in lines))
     assert run_with_cuts(server, [1300], "import", tmp_path / "file").text.startswith("901 znodes created")
-    with CountingLink() as link:
+    with CountingLink(DELAY_S) as link:
         assert len(oxkeeper("shell", "-c", link.to(server.client_port), "find", "/deep").ok().text.split()) == 901
     assert link.round_trips <= 40
 
@@ -77,7 +79,7 @@ def test_a_migration_keeps_versions_and_counters_across_cuts(tmp_path):
                 *[ops.set_data(path, b"v")] * 3,
             ]
             bulk.call_all(client, history + [ops.set_acl(path, not_writable)] * (path < "/2"))
-    with CountingLink(cuts=[1300, 1900, 2600]) as link:
+    with CountingLink(DELAY_S, cuts=[1300, 1900, 2600]) as link:
         oxkeeper("migrate", "import", source.address, link.to(target.client_port), "--quiet", "1ms").ok()
     assert not link.cuts and link.round_trips <= 100
     stats = [reply.ok() for reply in connect(target).call_all([ops.exists(f"/{number}") for number in range(300)])]
@@ -89,6 +91,6 @@ def test_a_quota_below_many_znodes_is_found(own):
     bulk.call_all(client, [ops.create("/app"), ops.create("/app/z"), ops.create("/zookeeper/quota/app")])
     bulk.create_many(client, 2000, ops.create("/zookeeper/quota/app/########"))
     own.ok("setquota", "-n", "5", "/app/z")
-    with CountingLink() as link:
+    with CountingLink(DELAY_S) as link:
         done = oxkeeper("shell", "-c", link.to(int(own.address.rpartition(":")[2])), "setquota", "-n", "5", "/app")
     assert done.code == 1 and "has a child /app/z which has a quota" in done.errors and link.round_trips <= 20

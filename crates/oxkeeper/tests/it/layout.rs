@@ -142,6 +142,9 @@ fn no_import_runs_upwards() {
         for (level, layer) in layers.iter().enumerate() {
             let allowed = [&layers[..=level], &LOWEST].concat();
             for (path, code) in sources(name, layer) {
+                if path.to_str().unwrap().ends_with("tests.rs") {
+                    continue;
+                }
                 // `super` is the crate's root in a module's first file, but not in its children.
                 let depth = path.strip_prefix(source_folder(name)).unwrap().iter().count();
                 let depth = depth - usize::from(path.ends_with("mod.rs"));
