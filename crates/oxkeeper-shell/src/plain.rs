@@ -115,7 +115,9 @@ async fn interruptible(command: impl Future<Output = u8>, show: &Plain) -> u8 {
         code = &mut command => return code,
         _ = tokio::signal::ctrl_c() => {}
     }
-    // The signal may have arrived between the two polls, so the command gets one more.
+    // The runtime's only worker wakes the listeners one by one. Once it has run a task, it has
+    // woken the command too, which then gets one more poll.
+    let _ = tokio::spawn(async {}).await;
     tokio::select! {
         biased;
         code = command => code,
