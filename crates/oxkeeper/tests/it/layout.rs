@@ -40,7 +40,7 @@ fn layout() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
     layout
 }
 
-/// Returns each crate, with the crates of ours that its manifest names, except for its tests.
+/// Returns each crate with the workspace crates that it depends on, without dev-dependencies.
 fn manifests() -> BTreeMap<String, Vec<String>> {
     let short = |name: &str| name.strip_prefix("oxkeeper-").unwrap_or(name).to_owned();
     let mut found = BTreeMap::new();
