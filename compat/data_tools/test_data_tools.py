@@ -250,6 +250,22 @@ def test_intact_logs_are_intact_in_any_order_and_selection(data, tmp_path):
     assert code == 1 and "in between are missing" in text
 
 
+def test_a_snapshot_in_the_data_dir_covers_a_gap_in_a_separate_log_dir(data, tmp_path):
+    logs = shutil.copytree(data, tmp_path / "logs", ignore=shutil.ignore_patterns("snapshot.*"))
+    snapshots = shutil.copytree(data, tmp_path / "snapshots", ignore=shutil.ignore_patterns("log.*"))
+    by_zxid(logs, "log")[1].unlink()
+    code, text, _ = oxkeeper("log", "verify", logs)
+    assert code == 1 and "--data-dir" in text
+    code, text, _ = oxkeeper("log", "verify", logs, "--data-dir", snapshots)
+    assert code == 0, text
+    for snapshot in by_zxid(snapshots, "snapshot")[1:]:
+        snapshot.unlink()
+    code, text, _ = oxkeeper("log", "verify", logs, "--data-dir", snapshots)
+    assert code == 1 and "in between are missing" in text and "--data-dir" not in text
+    code, _, error = oxkeeper("log", "verify", logs, "--data-dir", logs)
+    assert code != 0 and "snapshot" in error
+
+
 def test_a_closed_pipe_does_not_hide_damage(copy):
     log, snapshot = by_zxid(copy, "log")[1], by_zxid(copy, "snapshot")[-1]
     flip(log, offsets(log)[3] + 30)

@@ -105,7 +105,12 @@ pub fn later_logs(path: &Path) -> Vec<(Zxid, PathBuf)> {
 
 /// The newest snapshot beside this log, if it is of the state after `zxid` or later.
 pub fn snapshot_of(log: &Path, zxid: Zxid) -> Option<PathBuf> {
-    let path = newest(Kind::Snapshot, directory_of(log)).ok()?;
+    snapshot_in(directory_of(log), zxid)
+}
+
+/// The newest snapshot in `directory`, if it is of the state after `zxid` or later.
+pub fn snapshot_in(directory: &Path, zxid: Zxid) -> Option<PathBuf> {
+    let path = newest(Kind::Snapshot, directory).ok()?;
     Kind::Snapshot.zxid(&path).filter(|newest| zxid <= *newest).map(|_| path)
 }
 

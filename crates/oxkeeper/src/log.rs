@@ -78,6 +78,9 @@ struct VerifyArgs {
     /// Transaction logs, or directories that contain them
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
+    /// The server's dataDir, if the logs are in a separate dataLogDir. Its snapshots can cover a gap
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -153,7 +156,7 @@ fn dump(args: &DumpArgs) -> Result<Verdict, Failure> {
 
 fn verify(args: &VerifyArgs) -> Result<Verdict, Failure> {
     let mut verdict = Verdict::Fine;
-    log::verify_all(&args.files, &ProgressBar, &mut |report| {
+    log::verify_all(&args.files, args.data_dir.as_deref(), &ProgressBar, &mut |report| {
         verdict = verdict.and(Verdict::of(report.whole));
         match args.output.is_json() {
             true => print_json_line(report),
@@ -175,7 +178,9 @@ fn repair(args: &RepairArgs) -> Result<Verdict, Failure> {
         let (outcome, saved) = match &repaired {
             Repaired::NotNeeded => ("not-needed", None),
             Repaired::NothingToSave => ("nothing-to-save", None),
-            Repaired::SavedTo(path) => ("saved", Some(log::verify(path, None, &ProgressBar)?)),
+            Repaired::SavedTo(path) => {
+                ("saved", Some(log::verify(path, None, None, &ProgressBar)?))
+            }
         };
         print_json_line(&json!({
             "file": args.file.to_string_lossy(),

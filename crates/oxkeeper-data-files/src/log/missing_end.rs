@@ -23,12 +23,17 @@ pub fn evidence(log: &Path) -> Option<Evidence> {
 }
 
 /// Describes the loss, if the records of `log` end at `last`, before the acknowledged ones do.
-pub fn describe(log: &Path, last: Option<Zxid>, evidence: Option<Evidence>) -> Option<String> {
+pub fn describe(
+    log: &Path,
+    data_dir: &Path,
+    last: Option<Zxid>,
+    evidence: Option<Evidence>,
+) -> Option<String> {
     let last = last.or(files::Kind::Log.zxid(log).map(|first| Zxid(first.0 - 1)))?;
     let end = End { has_snapshot: true, last, stranded: None };
     let Verdict::Lost { to, .. } = evidence?.verdict(end) else { return None };
-    // With a separate dataLogDir the snapshots are elsewhere, so the text names that exception.
-    files::snapshot_of(log, to).is_none().then(|| {
+    // The caller may not know of a separate dataDir, so the text names that exception.
+    files::snapshot_in(data_dir, to).is_none().then(|| {
         format!(
             "The server has acknowledged transactions up to {to}, but this log ends before that. \
              {MAY_BE_A_COPY}. Otherwise this server has lost the missing transactions, unless a \

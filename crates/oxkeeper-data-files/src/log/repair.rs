@@ -15,7 +15,7 @@ use super::missing_end;
 use super::repair_steps::steps;
 use super::scan::{EndReason, Ending, consequence, scan};
 use crate::Error;
-use crate::files::Kind;
+use crate::files::{self, Kind};
 use crate::progress::{Progress, TrackedFile};
 
 /// The steps for a log that has lost its end and has no other damage.
@@ -61,19 +61,19 @@ pub fn repair(
     if path.is_dir() {
         return Err(Error::IsDirectory(path.to_owned()));
     }
-    let evidence = missing_end::evidence(path);
+    let (directory, evidence) = (files::directory_of(path), missing_end::evidence(path));
     let ending = scan(path, progress, |_, _, payload| {
         Payload::decode(payload).map(drop).map_err(LogProblem::Record)
     })?;
     let Some(problem) = ending.problem() else {
-        explain(&match missing_end::describe(path, ending.last, evidence) {
+        explain(&match missing_end::describe(path, directory, ending.last, evidence) {
             Some(loss) => format!("{}: {loss}\n{WITHOUT_END}", path.display()),
             None => format!("{} is intact{}", path.display(), unfinished(&ending)),
         });
         return Ok(Repaired::NotNeeded);
     };
     explain(&format!("{}: {problem}", path.display()));
-    if let Some(consequence) = consequence(path) {
+    if let Some(consequence) = consequence(path, directory) {
         explain(&consequence);
     }
     let highest = ending.behind.as_ref().map(|behind| behind.last).max(ending.last);

@@ -68,10 +68,10 @@ impl Ending {
 }
 
 /// Explains whether a server can start despite damage in this log. `None` for the newest log.
-pub fn consequence(path: &Path) -> Option<String> {
+pub fn consequence(path: &Path, data_dir: &Path) -> Option<String> {
     let next = files::next_log(path)?;
     let before = Zxid(next.0 - 1);
-    Some(match files::snapshot_of(path, before) {
+    Some(match files::snapshot_in(data_dir, before) {
         // A start reads the log that ends exactly at its snapshot, to find the first record after it.
         Some(snapshot) if Kind::Snapshot.zxid(&snapshot) == Some(before) => format!(
             "{} contains every transaction of this log, so `oxkeeper log repair` loses nothing.",

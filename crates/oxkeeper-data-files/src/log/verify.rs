@@ -47,7 +47,8 @@ pub struct Report {
 
 /// Follows the order of transactions.
 struct Order<'a> {
-    path: &'a Path,
+    /// The directory with the snapshots.
+    data_dir: &'a Path,
     previous: Option<Zxid>,
     problems: Vec<String>,
     more: u64,
@@ -69,9 +70,15 @@ impl Order<'_> {
                 "at byte {offset}: transaction {zxid} is out of order, because it follows \
                  {previous}"
             )
-        } else if before.counter() == 0 || files::snapshot_of(self.path, before).is_some() {
+        } else if before.counter() == 0 || files::snapshot_in(self.data_dir, before).is_some() {
             // A new epoch, or what is missing came from the leader as a snapshot.
             return;
+        } else if files::snapshot_in(self.data_dir, Zxid::ZERO).is_none() {
+            format!(
+                "at byte {offset}: {zxid} follows {previous}, so the transactions in between are \
+                 missing from the logs. A snapshot of {before} or later would have them, but this \
+                 directory has no snapshots. Name the server's dataDir with --data-dir."
+            )
         } else {
             format!(
                 "at byte {offset}: {zxid} follows {previous}, so the transactions in between are \
@@ -89,13 +96,18 @@ impl Order<'_> {
 
 /// Verifies the logs that `arguments` name, which may be directories, and passes each report to
 /// `each`. The logs of one directory are read in zxid order. Gaps are looked for only between logs
-/// that follow each other in their directory.
+/// that follow each other in their directory. `data_dir` has the snapshots, if they are not beside
+/// the logs.
 pub fn verify_all(
     arguments: &[PathBuf],
+    data_dir: Option<&Path>,
     progress: &dyn Progress,
     each: &mut dyn FnMut(&Report),
 ) -> Result<(), Error> {
     let mut paths = files::all(Kind::Log, arguments)?;
+    if let Some(data_dir) = data_dir {
+        files::in_directory(Kind::Snapshot, data_dir)?;
+    }
     for logs in paths.chunk_by_mut(|one, other| one.parent() == other.parent()) {
         // A shell sorts `log.*` alphabetically, which puts log.100 before log.32.
         logs.sort_by_key(|log| Kind::Log.zxid(log));
@@ -104,7 +116,7 @@ pub fn verify_all(
             if expected.is_none() || expected != Kind::Log.zxid(log) {
                 previous = None;
             }
-            let report = verify(log, previous, progress);
+            let report = verify(log, data_dir, previous, progress);
             let Some(report) = files::unless_purged(report, log, arguments)? else {
                 expected = None;
                 continue;
@@ -119,10 +131,12 @@ pub fn verify_all(
 /// Verifies one log. `previous` is the last zxid of the logs before it, for finding gaps.
 pub fn verify(
     path: &Path,
+    data_dir: Option<&Path>,
     previous: Option<Zxid>,
     progress: &dyn Progress,
 ) -> Result<Report, Error> {
-    let mut order = Order { path, previous, problems: Vec::new(), more: 0 };
+    let data_dir = data_dir.unwrap_or(files::directory_of(path));
+    let mut order = Order { data_dir, previous, problems: Vec::new(), more: 0 };
     let (mut records, mut first) = (0, None);
     let evidence = missing_end::evidence(path);
     let ending = scan(path, progress, |offset, header, _| {
@@ -144,7 +158,7 @@ pub fn verify(
     }
     if let Some(problem) = ending.problem() {
         problems.push(problem);
-        problems.extend(consequence(path));
+        problems.extend(consequence(path, data_dir));
     }
     Ok(Report {
         file: path.display().to_string(),
@@ -155,7 +169,7 @@ pub fn verify(
         bytes: ending.offset,
         unfinished: ending.reason == EndReason::Unfinished,
         problems,
-        warning: missing_end::describe(path, ending.last, evidence),
+        warning: missing_end::describe(path, data_dir, ending.last, evidence),
     })
 }
 
