@@ -3,7 +3,6 @@
 
 use std::path::PathBuf;
 
-use super::debian_packages;
 use crate::binary::{self, Kind, Target};
 use crate::tools::{self, Outcome, command, root, target_dir};
 
@@ -14,7 +13,8 @@ const INSTRUMENT: [&str; 4] =
 
 /// Builds the optimized executable for this machine's platform, and returns its path.
 pub fn build(kind: Kind, profile: &str) -> Outcome<PathBuf> {
-    let (target, profdata) = (Target::host()?, llvm_profdata()?);
+    let target = Target::host()?;
+    let profdata = llvm_profdata(target)?;
     let instrumented = binary::compile(kind, target, profile, &INSTRUMENT.map(String::from))?;
     let counts = tempfile::tempdir()?;
     tools::run(
@@ -30,10 +30,13 @@ pub fn build(kind: Kind, profile: &str) -> Outcome<PathBuf> {
     binary::compile(kind, target, profile, &flags)
 }
 
-/// Installs the `llvm-profdata` that reads the format of the compiler's LLVM, and returns its name.
-fn llvm_profdata() -> Outcome<String> {
-    let version = binary::rustc("LLVM version: ")?;
-    let major = version.split('.').next().unwrap_or_default();
-    debian_packages(&[&format!("llvm-{major}")])?;
-    Ok(format!("llvm-profdata-{major}"))
+/// Installs the compiler's own `llvm-profdata`, and returns its path. That of another LLVM release
+/// may not read the counts.
+fn llvm_profdata(target: Target) -> Outcome<PathBuf> {
+    let tools = binary::sysroot()?.join("lib/rustlib").join(target.triple()).join("bin");
+    let program = tools.join("llvm-profdata");
+    if !program.exists() {
+        tools::run(&mut command("rustup", &["component", "add", "llvm-tools"]))?;
+    }
+    Ok(program)
 }
