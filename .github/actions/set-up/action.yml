@@ -15,14 +15,19 @@ runs:
     - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
-    # Debian's releases of these are too old.
+        micromamba-version: 2.9.0-0
+    # Debian's releases of these are too old. So is conda-forge's Maven, which only fetches the current one.
     - run: |
-        micromamba create -y -q -p /opt/languages -c conda-forge python=3.15 openjdk=25 maven
-        echo /opt/languages/bin >> "$GITHUB_PATH"
+        micromamba create -y -q -p /opt/languages -c conda-forge python=3.15.1 openjdk=25.0.2 maven=3.9.16
+        export PATH="/opt/languages/bin:$PATH"
+        (cd /opt && mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.11.0:unpack \
+          -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin -DoutputDirectory=/opt)
+        printf '%s\n' /opt/languages/bin /opt/apache-maven-3.10.3/bin >> "$GITHUB_PATH"
       shell: sh
     - uses: actions/setup-go@v6
       with:
-        go-version-file: compat/native_clients/go/go.mod
+        go-version: 1.27.5
         cache: false
+    # rust-toolchain.toml names the version.
     - run: rustup toolchain install
       shell: sh

@@ -14,7 +14,7 @@ const LYCHEE: &str = "0.23.0";
 /// The version of Helm that is installed if none is on the path. It renders the snapshots.
 const HELM: &str = "3.19.0";
 /// The version of kubectl, which includes kustomize, that is installed if none is on the path.
-const KUBECTL: &str = "1.34";
+const KUBECTL: &str = "1.34.3";
 /// The version of MinIO, the S3 server of the backup tests. It honors conditional puts.
 const MINIO: &str = "2025.01.20.14.49.07";
 
