@@ -21,7 +21,7 @@ def install(name):
     folder = CACHE / "applications" / name
     jars, classes, stamp = folder / "jars", folder / "classes", folder / "pom.xml"
     if not stamp.exists() or stamp.read_text() != POM.read_text():
-        words = ["dependency:copy-dependencies", "-DincludeScope=runtime", f"-DoutputDirectory={jars}"]
+        words = ["dependency:3.11.0:copy-dependencies", "-DincludeScope=runtime", f"-DoutputDirectory={jars}"]
         subprocess.run(["mvn", "-q", "-B", f"-P{name}", "-f", str(POM), *words], check=True)
         stamp.write_text(POM.read_text())
     source = HERE / f"{name.capitalize()}Load.java"

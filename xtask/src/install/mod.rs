@@ -150,7 +150,8 @@ fn chdb_release((directory, release): (&str, &str)) -> Outcome {
 fn apache(version: &str) -> Outcome {
     let wanted = fs::read_to_string(root().join("compat/apache/pom.xml"))?;
     once(&jars(version).join("pom.xml"), &wanted, || {
-        let args = ["-q", "-B", "-f", "compat/apache/pom.xml", "dependency:copy-dependencies"];
+        let args =
+            ["-q", "-B", "-f", "compat/apache/pom.xml", "dependency:3.11.0:copy-dependencies"];
         let mut maven = command("mvn", &args);
         maven
             .arg("-DincludeScope=runtime")
