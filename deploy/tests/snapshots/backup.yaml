@@ -8,9 +8,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   podSelector:
     matchLabels:
@@ -48,9 +48,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   podSelector:
     matchLabels:
@@ -132,9 +132,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -153,9 +153,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/services.yaml
@@ -168,9 +168,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -199,9 +199,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -222,9 +222,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -249,9 +249,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   serviceName: zk-hs
   # Never change this number alone: --servers below names the members.
@@ -304,7 +304,7 @@ spec:
             app: zk
       initContainers:
       - name: restore
-        image: oxkeeper:0.6.0
+        image: oxkeeper:0.7.0
         imagePullPolicy: IfNotPresent
         command:
         - oxkeeper
@@ -359,7 +359,7 @@ spec:
           readOnly: true
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.6.0
+        image: oxkeeper:0.7.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
@@ -504,9 +504,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   schedule: "17 */6 * * *"
   concurrencyPolicy: Forbid
@@ -536,7 +536,7 @@ spec:
               type: RuntimeDefault
           containers:
           - name: verify
-            image: oxkeeper:0.6.0
+            image: oxkeeper:0.7.0
             imagePullPolicy: IfNotPresent
             command: [oxkeeper, backup, verify]
             env:

@@ -10,9 +10,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   podSelector:
     matchLabels:
@@ -103,9 +103,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -124,9 +124,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
   annotations:
     example.com/role: none
 automountServiceAccountToken: false
@@ -140,9 +140,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
     grafana_dashboard: "1"
   annotations:
     k8s-sidecar-target-directory: "default"
@@ -161,9 +161,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 data:
   count: "5"
 ---
@@ -177,9 +177,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -208,9 +208,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
   annotations:
     example.com/internal: "true"
 spec:
@@ -233,9 +233,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
     monitoring: coordination
 spec:
   clusterIP: None
@@ -260,9 +260,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   serviceName: coordination-hs
   # After more, and before fewer: oxkeeper members scale N, in a pod.
@@ -323,7 +323,7 @@ spec:
         value: coordination
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.6.0
+        image: oxkeeper:0.7.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
@@ -515,9 +515,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
     release: prometheus
 spec:
   # The job is the value of the pod's label `app`: the rules look for it.
@@ -541,9 +541,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
     release: prometheus
 spec:
   # Prometheus alerting rules for Oxkeeper. docs/monitoring.md explains them, and docs/operations.md has the runbooks.

@@ -10,9 +10,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   podSelector:
     matchLabels:
@@ -91,9 +91,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -112,9 +112,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/podcount.yaml
@@ -128,9 +128,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 data:
   count: "3"
 ---
@@ -144,9 +144,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -175,9 +175,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -198,9 +198,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -225,9 +225,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   serviceName: zk-hs
   # After more, and before fewer: oxkeeper members scale N, in a pod.
@@ -278,7 +278,7 @@ spec:
             app: zk
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.6.0
+        image: oxkeeper:0.7.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper

@@ -8,9 +8,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -29,9 +29,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/services.yaml
@@ -44,9 +44,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -75,9 +75,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -98,9 +98,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -122,9 +122,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   serviceName: zk-hs
   # Never change this number alone: --servers below names the members.
@@ -170,7 +170,7 @@ spec:
               topologyKey: kubernetes.io/hostname
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.6.0
+        image: oxkeeper:0.7.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper

@@ -10,9 +10,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   podSelector:
     matchLabels:
@@ -91,9 +91,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -112,9 +112,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/services.yaml
@@ -127,9 +127,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -158,9 +158,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -181,9 +181,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -208,9 +208,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   serviceName: zk-hs
   # Never change this number alone: --servers below names the members.
@@ -261,7 +261,7 @@ spec:
             app: zk
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.6.0
+        image: oxkeeper:0.7.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
@@ -388,9 +388,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   secretName: zk-tls
   issuerRef:
@@ -428,9 +428,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   # Prometheus alerting rules for Oxkeeper. docs/monitoring.md explains them, and docs/operations.md has the runbooks.
   # The label `namespace` tells ensembles apart, also outside Kubernetes. A member is named by `pod`, or else by `instance`.
@@ -449,9 +449,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.6.0
+    helm.sh/chart: oxkeeper-0.7.0
 spec:
   jobLabel: app
   selector:

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 /// The current release, and the start of its day in Unix time. `cargo xtask release` sets both.
 /// A test fails if the version of the package changes and this does not.
-const RELEASE: (&str, u64) = ("0.6.0", 1_799_107_200);
+const RELEASE: (&str, u64) = ("0.7.0", 1_799_366_400);
 
 /// The time that the version line shows.
 pub(super) const BUILD_TIME: Timestamp = build_time(option_env!("SOURCE_DATE_EPOCH"));

@@ -10,7 +10,7 @@ resources:
 - statefulset.yaml
 images:
 - name: oxkeeper
-  newTag: 0.6.0
+  newTag: 0.7.0
   # A tag can be moved, a digest cannot. In an overlay of yours, with the digest that your registry shows after the push:
   #   newName: registry.example.com/infra/oxkeeper
   #   digest: sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef

@@ -53,7 +53,7 @@ spec:
             app: zk
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.6.0
+        image: oxkeeper:0.7.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
