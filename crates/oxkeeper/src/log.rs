@@ -32,8 +32,8 @@ with it. The damaged log is not changed, so running this loses nothing. If you f
 the server loses all later writes that no snapshot contains, and needs \
 oxkeeper.acceptLostTail=true for one start.
 
-A member of an ensemble needs no repair while the other members are serving. See \"Replacing a \
-member's data\" in the manual.
+A member of an ensemble needs no repair while the other members are serving. See \"A member \
+has damaged files\" in the manual.
 
 Exit codes: 0 the new file was written, or no record is damaged; 1 there is no intact record to \
 save; 2 wrong arguments, or a file cannot be read or written.";

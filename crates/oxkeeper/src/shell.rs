@@ -17,7 +17,7 @@ With -o json, `help` still prints text, and `export -b` still writes its binary 
 
 The options of zkCli.sh also work: -server, -timeout (in milliseconds), -r, -waitforconnection and -auth.
 
-Exit codes (of the last command, if there are several):
+Exit codes (in a script, of the command that failed):
   0    The command succeeded
   1    It failed or succeeded only in part, or diff found differences
   2    The options of the shell are wrong
@@ -65,7 +65,7 @@ pub struct ShellArgs {
     servers: ServersArgs,
 }
 
-/// Runs the shell; the exit code is that of the last command.
+/// Runs the shell, and returns its exit code.
 pub fn run(args: ShellArgs) -> ExitCode {
     let mut options = plain::Options::default();
     options.json = args.output.is_json();
