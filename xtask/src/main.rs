@@ -37,7 +37,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Chore {
-    /// Run the basic tests, which need only Rust and Python; CI adds `--external`, and `--all` runs every test
+    /// Build the command and test it from outside; CI adds `--more` and `--external`, and `--all` runs every test
     Test(test::TestArgs),
     /// Test the arm64 build under emulation, alone and in an ensemble with x86-64 members
     Arm64(arm64::Arm64Args),

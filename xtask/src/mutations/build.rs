@@ -53,7 +53,7 @@ impl Workshop {
         if test.is_unit_test() {
             words.push("--lib");
         } else {
-            words.extend(["--test", "it"]);
+            words.extend(["--test", if package == "oxkeeper" { "command" } else { "it" }]);
         }
         self.build(&words)
     }

@@ -1,7 +1,7 @@
 //! `cargo xtask test`: installs the tools, builds the workspace once, and runs checks and tests.
 //!
-//! Without arguments it runs the basic part of the first tier, which needs only Rust and Python.
-//! `--external` runs the rest of that tier on the same build, and CI runs one after the other.
+//! Without arguments it builds only the command, and tests it from outside. `--more` and
+//! `--external` run the rest of the first tier on the same build, and CI runs all three in turn.
 //! `--all` runs both tiers. A run has three phases, and each keeps all cores busy:
 //!
 //! 1. The build, in parallel with the downloads and the quick checks.
@@ -41,15 +41,18 @@ const BUILD_TIME: &str = "The build is running. The first one takes about 9 minu
 #[derive(Args)]
 pub struct TestArgs {
     /// Run only these stages, whole, after the stages that they need
-    #[arg(conflicts_with_all = ["all", "external"])]
+    #[arg(group = "scope")]
     stages: Vec<Stage>,
-    /// Run the rest of the first tier instead: the linters, the Rust tests of the tools' libraries,
-    /// and the tests that need root, Java or other programs. It installs those, with `apt-get` if
-    /// necessary
-    #[arg(long, conflicts_with = "all")]
+    /// Instead, run the first tier's other tests that need only Rust and Python: the Rust tests of
+    /// the libraries, the simulator, the explorer and the other suites
+    #[arg(long, group = "scope")]
+    more: bool,
+    /// Instead, run the rest of the first tier: the linters, and the tests that need root, Java or
+    /// other programs. It installs those, with `apt-get` if necessary
+    #[arg(long, group = "scope")]
     external: bool,
     /// Run both tiers: whole suites, more seeds, Kerberos, applications, upgrades and campaigns
-    #[arg(long)]
+    #[arg(long, group = "scope")]
     all: bool,
     /// With `--all`, leave out these stages
     #[arg(long, value_name = "STAGES", value_delimiter = ',', requires = "all")]
@@ -71,11 +74,9 @@ pub struct TestArgs {
 
 impl TestArgs {
     fn selection(&self) -> Selection {
-        let scope = match (self.all, self.external) {
-            (true, _) => Scope::Whole,
-            (false, true) => Scope::External,
-            (false, false) => Scope::Basic,
-        };
+        let flags =
+            [(self.more, Scope::More), (self.external, Scope::External), (self.all, Scope::Whole)];
+        let scope = flags.iter().find(|(is_set, _)| *is_set).map_or(Scope::Short, |flag| flag.1);
         Selection::new(&self.stages, scope).without(&self.except)
     }
 }
@@ -83,14 +84,18 @@ impl TestArgs {
 /// Runs the selected stages and prints the summary.
 pub fn run(args: &TestArgs) -> Outcome {
     let selection = args.selection();
-    if selection.scope == Scope::Basic {
+    if selection.scope.is_basic() {
         // Other runs install a missing Python. This one must not fail for it after the build.
         install::interpreter()?;
     }
     let left_out = if selection.is_whole() { LeftOut::default() } else { LeftOut::second_tier()? };
     let allowed = AllowedSkips::read()?;
-    // Both parts have jobs of the same names, and CI keeps the logs of both.
-    let logs = target_dir().join(if args.external { "test-logs/external" } else { "test-logs" });
+    // The parts have jobs of the same names, and CI keeps the logs of all.
+    let logs = target_dir().join(match selection.scope {
+        Scope::More => "test-logs/more",
+        Scope::External => "test-logs/external",
+        Scope::Short | Scope::Whole => "test-logs",
+    });
     fs::create_dir_all(&logs)?;
     eprintln!("The output of each job goes to a file in {}.", logs.display());
     let report = Report::new(selection, logs);
@@ -127,10 +132,11 @@ fn install_and_build(report: &Report) -> Vec<TestBinary> {
     thread::scope(|scope| {
         scope.spawn(|| {
             checks::fmt().run(report);
-            match report.selection.scope {
-                Scope::Basic => report.step(Stage::Install, "pytest", install::python_packages),
-                _ => report.step(Stage::Install, "tools", install::run),
-            };
+            if report.selection.scope.is_basic() {
+                report.step(Stage::Install, "pytest", install::python_packages);
+            } else {
+                report.step(Stage::Install, "tools", install::run);
+            }
             checks::python(report);
             checks::deny(report);
             checks::workflows(report);
@@ -153,7 +159,7 @@ fn run_tests(binaries: &[TestBinary], suites: &Suites<'_>, workers: usize) -> Ou
     thread::scope(|threads| {
         threads.spawn(|| {
             // Cargo locks the target directory, so its commands take turns on this thread.
-            if scope != Scope::External {
+            if scope.includes_test(Scope::More) {
                 rust::doctests().run(report);
             }
             job::run_all(background.map(Job::in_background).collect(), 1, report);

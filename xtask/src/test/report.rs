@@ -130,12 +130,13 @@ impl Report {
             |record: &Record| format!("{:>8.2} {}\n", record.took.as_secs_f64(), record.name);
         fs::write(self.logs.join("durations.txt"), records.iter().map(line).collect::<String>())?;
         match self.selection.scope {
-            Scope::Basic => println!(
-                "This run left out the tests that need root, Java or other programs, and the Rust \
-                 tests of the tools' libraries. `cargo xtask test --external` runs them."
+            Scope::Short => println!(
+                "This run tested the command from outside. `cargo xtask test --more` runs the \
+                 tests of the libraries, the simulator and the other suites, and `--external` \
+                 those that need root, Java or other programs."
             ),
-            Scope::External => println!(
-                "This run left out the tests of `cargo xtask test`, and the second tier. \
+            Scope::More | Scope::External => println!(
+                "This was one of three parts of the first tier, which `.ci/run` runs in turn. \
                  `cargo xtask test --all` runs every test."
             ),
             Scope::Whole => {}

@@ -21,19 +21,9 @@ const SHORT_ZAB_SEEDS: &str = "300";
 const SECURITY: &str = "oxkeeper-security";
 /// The package that only the stage `operator` builds, because its dependencies take minutes.
 const OPERATOR: &str = "oxkeeper-operator";
-/// The libraries of the tools. The basic part leaves their Rust tests to the external part, so
-/// that its first build is shorter. Its tests of the commands still run their code.
-const TOOLS: [&str; 9] = [
-    "oxkeeper-admin",
-    "oxkeeper-bench",
-    "oxkeeper-cli-common",
-    "oxkeeper-client",
-    "oxkeeper-console",
-    "oxkeeper-data-files",
-    "oxkeeper-live-tree",
-    "oxkeeper-scripts",
-    "oxkeeper-shell",
-];
+/// The test target of the crate `oxkeeper`, which is the only one that the short part builds.
+/// The others are all named `it`, and take as long to compile as the server's own crates.
+const COMMAND_TESTS: &str = "command";
 /// The arguments of the build with Kerberos.
 const KERBEROS_TARGETS: [&str; 6] =
     ["--features", "oxkeeper/gssapi", "--bin", "oxkeeper", "--test", "it"];
@@ -82,22 +72,22 @@ pub struct TestBinary {
     /// The package's directory, in which Cargo would run the tests.
     directory: PathBuf,
     executable: PathBuf,
+    /// The part that runs those of its tests that need no other program.
+    basic_part: Scope,
 }
 
-/// Builds all programs but the operator, and the Rust tests if a selected stage runs them.
+/// Builds the programs and the Rust tests that the selected stages run, except for the operator.
 pub fn build(report: &Report) -> Vec<TestBinary> {
-    let with_tests = report.selection.has(Stage::Test) || report.selection.has(Stage::Java);
-    // Examples also turn on the features of dev-dependencies, so both builds share all libraries.
-    let mut targets = vec!["--bins", if with_tests { "--tests" } else { "--examples" }];
-    if report.selection.scope == Scope::Basic {
-        targets.extend(without_tools());
-    }
-    build_server_and(&targets, report)
-}
-
-/// Cargo's arguments that leave the [`TOOLS`] out of a selection of the whole workspace.
-fn without_tools() -> impl Iterator<Item = &'static str> {
-    TOOLS.into_iter().flat_map(|package| ["--exclude", package])
+    // Selecting targets, unlike packages, keeps the features of all libraries. Examples also turn
+    // on those of dev-dependencies, so all three builds share the libraries.
+    let targets: &[&str] = if report.selection.scope == Scope::Short {
+        &["--bin", "oxkeeper", "--test", COMMAND_TESTS]
+    } else if report.selection.has(Stage::Test) || report.selection.has(Stage::Java) {
+        &["--bins", "--tests"]
+    } else {
+        &["--bins", "--examples"]
+    };
+    build_server_and(targets, report)
 }
 
 /// Builds the server, the testbed, and the Rust tests if they are selected, with the compiler's
@@ -174,8 +164,8 @@ pub fn tests(binaries: &[TestBinary], left_out: &LeftOut, scope: Scope) -> Outco
                 _ => Stage::Test,
             };
             let has_needs = stage == Stage::Java || with_needs.contains(&test);
-            let is_external = has_needs || TOOLS.contains(&binary.package());
-            if left_out.contains(&binary.name_of(&test)) || !scope.includes_test(is_external) {
+            let part = if has_needs { Scope::External } else { binary.basic_part };
+            if left_out.contains(&binary.name_of(&test)) || !scope.includes_test(part) {
                 continue;
             }
             jobs.push(binary.job(stage, &test, |test| {
@@ -205,7 +195,9 @@ impl TestBinary {
         if message["profile"]["test"] != true {
             return None;
         }
+        let is_short = message["target"]["name"] == COMMAND_TESTS;
         Some(TestBinary {
+            basic_part: if is_short { Scope::Short } else { Scope::More },
             directory: Path::new(message["manifest_path"].as_str()?).parent()?.to_owned(),
             executable: message["executable"].as_str()?.into(),
         })
@@ -257,21 +249,5 @@ mod tests {
         let output = "running 3 tests\ntest a::b ... ignored, needs promtool\n\
                       test c ... ignored, a measurement\ntest d ... ignored\n";
         assert_eq!(ignored_for_needs(output), ["a::b"]);
-    }
-
-    /// With other features, the external part would build a dependency and its users again.
-    #[test]
-    fn both_parts_build_the_dependencies_with_the_same_features() {
-        let features = |excluded: Vec<&str>| {
-            let mut tree = tools::cargo(&["tree", "--frozen", "--workspace"]);
-            tree.args(["--prefix=none", "--format={p} {f}", "--exclude", OPERATOR]);
-            let text = output(tree.args(excluded)).unwrap();
-            let packages = text.lines().map(|line| line.trim_end_matches(" (*)").to_owned());
-            packages.collect::<std::collections::BTreeSet<_>>()
-        };
-        let whole = features(Vec::new());
-        let basic = features(without_tools().collect());
-        assert!(basic.len() > 100);
-        assert_eq!(basic.difference(&whole).collect::<Vec<_>>(), [""; 0]);
     }
 }

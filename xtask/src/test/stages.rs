@@ -105,6 +105,11 @@ impl Stage {
         matches!(self, Stage::Doc | Stage::Fuzz) || Stage::Kerberos <= self
     }
 
+    /// The part that runs the tests of this first-tier stage that need only Rust and Python.
+    pub fn basic_part(self) -> Scope {
+        if matches!(self, Stage::Fmt | Stage::Blackbox) { Scope::Short } else { Scope::More }
+    }
+
     /// Whether every job of this first-tier stage needs only Rust and Python.
     fn is_only_basic(self) -> bool {
         matches!(self, Stage::Fmt | Stage::Sim | Stage::Explore)
@@ -135,12 +140,13 @@ impl Stage {
     }
 }
 
-/// How much of each stage runs. The first tier consists of the basic and the external part.
+/// How much of each stage runs. The first tier consists of the first three parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// The first tier's tests that need only Rust and Python, except for the Rust tests of the
-    /// tools' libraries.
-    Basic,
+    /// The tests that run the command from outside. They need little more than its build.
+    Short,
+    /// The other tests of the first tier that need only Rust and Python.
+    More,
     /// The rest of the first tier.
     External,
     /// Both tiers.
@@ -150,15 +156,23 @@ pub enum Scope {
 impl Scope {
     fn includes(self, stage: Stage) -> bool {
         match self {
-            Scope::Basic => !stage.is_second_tier() && !stage.is_only_external(),
-            Scope::External => !stage.is_second_tier() && !stage.is_only_basic(),
             Scope::Whole => true,
+            _ if stage.is_second_tier() => false,
+            Scope::External => !stage.is_only_basic(),
+            _ if stage.is_only_external() => false,
+            // The Rust tests are spread over all parts.
+            _ => stage == Stage::Test || stage.basic_part() == self,
         }
     }
 
-    /// Whether a test runs in this scope, if the scope includes its stage and its tier.
-    pub fn includes_test(self, is_external: bool) -> bool {
-        self != if is_external { Scope::Basic } else { Scope::External }
+    /// Whether a test of this part runs, if the scope includes its stage and its tier.
+    pub fn includes_test(self, part: Scope) -> bool {
+        self == Scope::Whole || self == part
+    }
+
+    /// Whether all tests of this scope need only Rust and Python.
+    pub fn is_basic(self) -> bool {
+        matches!(self, Scope::Short | Scope::More)
     }
 }
 
@@ -218,27 +232,27 @@ mod tests {
     }
 
     #[test]
-    fn the_two_parts_cover_the_first_tier() {
-        let basic = Selection::new(&[], Scope::Basic);
-        let external = Selection::new(&[], Scope::External);
+    fn the_three_parts_cover_the_first_tier() {
+        let [short, more, external] =
+            [Scope::Short, Scope::More, Scope::External].map(|part| Selection::new(&[], part));
+        let expected = [Stage::Install, Stage::Fmt, Stage::Build, Stage::Test, Stage::Blackbox];
+        assert_eq!(short.stages(), expected);
         for &stage in Stage::value_variants() {
-            assert_eq!(basic.has(stage) || external.has(stage), !stage.is_second_tier());
-            assert!(!(basic.has(stage) && stage.is_only_external()), "{stage:?}");
-            assert!(!(external.has(stage) && stage.is_only_basic()), "{stage:?}");
-        }
-        for is_external in [false, true] {
-            assert_eq!(Scope::Basic.includes_test(is_external), !is_external);
-            assert_eq!(Scope::External.includes_test(is_external), is_external);
-            assert!(Scope::Whole.includes_test(is_external));
+            let is_first_tier = !stage.is_second_tier();
+            let is_basic = short.has(stage) || more.has(stage);
+            assert_eq!(is_basic, is_first_tier && !stage.is_only_external(), "{stage:?}");
+            assert_eq!(external.has(stage), is_first_tier && !stage.is_only_basic(), "{stage:?}");
+            let is_shared = matches!(stage, Stage::Install | Stage::Build | Stage::Test);
+            assert_eq!(short.has(stage) && more.has(stage), is_shared, "{stage:?}");
         }
     }
 
     #[test]
     fn a_named_stage_runs_whole_after_the_stages_that_it_needs() {
-        let pod = Selection::new(&[Stage::Pod], Scope::Basic);
+        let pod = Selection::new(&[Stage::Pod], Scope::Short);
         assert_eq!(pod.stages(), [Stage::Install, Stage::Build, Stage::Image, Stage::Pod]);
         assert!(pod.is_whole());
-        assert_eq!(Selection::new(&[Stage::Fmt], Scope::Basic).stages(), [Stage::Fmt]);
+        assert_eq!(Selection::new(&[Stage::Fmt], Scope::Short).stages(), [Stage::Fmt]);
     }
 
     #[test]

@@ -139,7 +139,7 @@ impl Suites<'_> {
         let mut pytest = self.pytest(stage);
         pytest.arg(file);
         pytest.args(match self.report.selection.scope {
-            Scope::Basic => &["--first-tier", "--part=basic"][..],
+            Scope::Short | Scope::More => &["--first-tier", "--part=basic"][..],
             Scope::External if stage.is_only_external() => &["--first-tier"],
             Scope::External => &["--first-tier", "--part=external"],
             Scope::Whole => &[],
