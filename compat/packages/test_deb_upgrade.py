@@ -10,7 +10,7 @@ import json
 import os
 import re
 import shutil
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
@@ -25,6 +25,7 @@ from compat.support.manual import blocks
 SESSIONS = 6
 CONNECT = ",".join(f"{name}:2281" for name in install_guide.NAMES)
 EXPORTS = f"export OXKEEPER_CONNECT={CONNECT} OXKEEPER_CA=ca.pem OXKEEPER_CERT=admin.pem OXKEEPER_JAAS=client.conf\n"
+ADMIN_ENV = ". oxkeeper-init/admin.env\n"
 BACKUP = "/mnt/backup"
 CONFIG = "/etc/oxkeeper/zoo.cfg"
 AS_SERVER = "sudo -u oxkeeper oxkeeper"
@@ -69,10 +70,17 @@ server.1=zk1:2888:3888
 server.2=zk2:2888:3888
 server.3=zk3:2888:3888
 END
+"""
+INSTALL_GENERATED = """
+install -m 600 -o oxkeeper -g oxkeeper oxkeeper-init/"$(hostname -s)"/* /etc/oxkeeper
+mv /etc/oxkeeper/myid /var/lib/oxkeeper/myid
+"""
+START = f"""
 install -d -o oxkeeper -g oxkeeper {BACKUP}/zk
 mkdir /etc/systemd/system/oxkeeper.service.d
 printf '[Service]\\nReadWritePaths=-{BACKUP}/zk\\n' >/etc/systemd/system/oxkeeper.service.d/backup.conf
 systemctl daemon-reload
+systemctl enable --now oxkeeper
 """
 
 
@@ -125,7 +133,7 @@ def volumes(tmp_path):
 
 @pytest.fixture
 def hosts(previous, current, volumes, boot, tmp_path):
-    """Three machines that run the previous release on slow volumes, and share the folder of the backup."""
+    """Three machines that have the previous release and slow volumes, and share the folder of the backup."""
     (tmp_path / "backup").mkdir()
     mounts, shared = previous.mount | current.mount, {BACKUP: tmp_path / "backup"}
     hosts = [
@@ -134,37 +142,51 @@ def hosts(previous, current, volumes, boot, tmp_path):
     ]
     for host in hosts:
         host.do(f"apt-get install -y {previous.path}\nchown oxkeeper: /var/lib/oxkeeper")
+    return hosts
+
+
+def start_handwritten(hosts):
+    """Starts an ensemble with TLS and SASL, and returns the options of a client."""
     servers = "".join(f"oxkeeper certs server {host.name}\n" for host in hosts)
     hosts[0].do(f"oxkeeper certs ca\n{servers}oxkeeper certs client admin")
     for host in hosts[1:]:
         for file in ("ca.pem", "admin.pem", f"{host.name}.pem"):
             shutil.copy(hosts[0].root / "root" / file, host.root / "root")
     for number, host in enumerate(hosts, 1):
-        host.do(f"echo {number} | sudo -u oxkeeper tee /var/lib/oxkeeper/myid\n{CONFIGURE}")
-        host.do("systemctl enable --now oxkeeper")
+        host.do(f"echo {number} | sudo -u oxkeeper tee /var/lib/oxkeeper/myid\n{CONFIGURE}{START}")
     install_guide.wait_for_ensemble(hosts[0], EXPORTS)
-    return hosts
+    login = {"mechanism": "DIGEST-MD5", "username": "app", "password": "app-password"}
+    return certificate(hosts[0].root / "root/admin.pem") | {"sasl_options": login}
 
 
-@pytest.fixture
-def sessions(hosts):
-    """Writing sessions with TLS and SASL. Each member is the first choice of two of them."""
-    files = hosts[0].root / "root"
-    options = {
-        "use_ssl": True,
-        "ca": str(files / "ca.pem"),
-        "certfile": str(files / "admin.pem"),
-        "keyfile": str(files / "admin.pem"),
-        "sasl_options": {"mechanism": "DIGEST-MD5", "username": "app", "password": "app-password"},
-        "randomize_hosts": False,
-    }
+def start_generated(hosts):
+    """Starts an ensemble from the files of `oxkeeper init`, and returns the options of a client."""
+    hosts[0].do(f"oxkeeper init {' '.join(install_guide.NAMES)} --tls --backup {BACKUP}/zk")
+    hosts[0].do("cd oxkeeper-init\noxkeeper certs client app\noxkeeper certs client other")
+    files = hosts[0].root / "root/oxkeeper-init"
+    for host in hosts[1:]:
+        shutil.copytree(files, host.root / "root/oxkeeper-init")
+    for host in hosts:
+        host.do(INSTALL_GENERATED + START)
+    install_guide.wait_for_ensemble(hosts[0], ADMIN_ENV)
+    return certificate(files / "app.pem")
+
+
+def certificate(file):
+    return {"use_ssl": True, "ca": str(file.with_name("ca.pem")), "certfile": str(file), "keyfile": str(file)}
+
+
+@contextmanager
+def writing(hosts, options, parent=""):
+    """Writing sessions. Each member is the first choice of two of them."""
     addresses = [f"{host.address}:2281" for host in hosts]
     with ExitStack() as stack:
         sessions = []
         for number in range(SESSIONS):
             first = number % len(hosts)
             order = ",".join(addresses[first:] + addresses[:first])
-            sessions.append(Session(hosts[0].switch, f"/session-{number}", options | {"hosts": order}))
+            route = {"hosts": order, "randomize_hosts": False}
+            sessions.append(Session(hosts[0].switch, f"{parent}/session-{number}", options | route))
             sessions[-1].start()
             stack.callback(sessions[-1].close)
         wait_for_writes(sessions)
@@ -187,8 +209,8 @@ def configuration(host):
     return sorted(host.do(f"{files} -printf '%p %u:%g %m ' -exec sha256sum {{}} ';'").splitlines())
 
 
-def leader_last(hosts):
-    status = hosts[0].run(f"{EXPORTS}oxkeeper status").stdout
+def leader_last(hosts, exports):
+    status = hosts[0].run(f"{exports}oxkeeper status").stdout
     (leader,) = re.findall(r"^(\d) .* leader ", status, re.MULTILINE)
     return sorted(hosts, key=lambda host: host.name == f"zk{leader}")
 
@@ -200,11 +222,11 @@ def wait_for_backup(host, session):
     until(lambda: f'"{path}"' in host.run(export).stdout, 90, lambda: f"the backup has {path}: {host.run(export)}")
 
 
-def roll(hosts, package, install, sessions):
+def roll(hosts, exports, package, install, sessions):
     """Installs the package and restarts the server on one host at a time."""
     restart = blocks("upgrading.md", "Rolling upgrade or restart")[-1]
-    restart = EXPORTS + re.sub(r"--connect \S+", f"--connect {CONNECT}", restart)
-    for host in leader_last(hosts):
+    restart = exports + re.sub(r"--connect \S+", f"--connect {CONNECT}", restart)
+    for host in leader_last(hosts, exports):
         files, process = configuration(host), unit(host, "MainPID")
         output = host.do(f"exec 2>&1\n{package.into(install)}")
         # With --force-confold, dpkg prints this heading where it would have asked.
@@ -222,21 +244,18 @@ def roll(hosts, package, install, sessions):
     hosts[0].do(f"{AS_SERVER} backup verify --config {CONFIG} --all")
 
 
-@pytest.mark.limit(900)
-def test_a_secured_ensemble_is_upgraded_and_downgraded_under_load(previous, current, hosts, sessions, summary):
-    assert previous.digest != current.digest, "both packages have the same executable"
-    anonymous = hosts[0].run(f"{EXPORTS}unset OXKEEPER_JAAS\noxkeeper shell --timeout 5s create /anonymous")
-    assert anonymous.returncode != 0, "the servers do not require SASL"
+def upgrade(hosts, exports, current, sessions):
     wait_for_backup(hosts[0], sessions[0])
-
     (check,) = blocks("upgrading.md", "Before you upgrade")
     for host in hosts:
         checked = host.run(current.into(check))
         # Warnings have the exit code 1.
         assert checked.returncode in (0, 1) and checked.stdout, checked
-    roll(hosts, current, blocks("upgrading.md", "Rolling upgrade or restart")[0], sessions)
-    roll(hosts, previous, blocks("upgrading.md", "Downgrading")[0], sessions)
+    roll(hosts, exports, current, blocks("upgrading.md", "Rolling upgrade or restart")[0], sessions)
 
+
+def audit(hosts, exports, sessions, rolls):
+    """Checks that no write and no session is lost, and that the backup has every write. Returns the figures."""
     for session in sessions:
         session.stop_writing()
     ledgers = [session.ledger for session in sessions]
@@ -244,12 +263,12 @@ def test_a_secured_ensemble_is_upgraded_and_downgraded_under_load(previous, curr
     sessions[0].write()
     for session in sessions:
         assert session.error is None and session.client.client_id[0] == session.id
-        assert session.disconnections >= 2, "a session was not moved in each direction"
+        assert session.disconnections >= rolls, "a session was not moved in each roll"
         session.client.sync("/")
         assert session.client.exists(session.ephemeral).ephemeralOwner == session.id
         children = session.client.get_children(session.ledger.parent)
         assert oracle.audit(session.ledger.acknowledged, children) == oracle.Defects()
-    hosts[0].do(f"{EXPORTS}oxkeeper migrate verify --walk")
+    hosts[0].do(f"{exports}oxkeeper migrate verify --walk")
 
     wait_for_backup(hosts[0], sessions[0])
     written = {f"{ledger.parent}/{name}" for ledger in ledgers for name in ledger.acknowledged}
@@ -258,8 +277,39 @@ def test_a_secured_ensemble_is_upgraded_and_downgraded_under_load(previous, curr
         hosts[0].do(f"{reader} backup verify --config {CONFIG} --all")
         exported = hosts[0].do(f"{reader} snapshot export --config {CONFIG}").splitlines()
         assert not written - {json.loads(line).get("path") for line in exported}
-    summary(
-        f"{previous.version} to {current.version} and back: {len(written)} writes acknowledged, 0 lost; "
+    return (
+        f"{len(written)} writes acknowledged, 0 lost; "
         f"{len(sessions)} sessions, {sum(it.disconnections for it in sessions)} reconnections, 0 expired; "
         f"longest pause {1000 * pause:.0f} ms for one session, {1000 * oracle.longest_gap_s(ledgers):.0f} ms for all"
     )
+
+
+@pytest.mark.limit(900)
+def test_a_secured_ensemble_is_upgraded_and_downgraded_under_load(previous, current, hosts, summary):
+    assert previous.digest != current.digest, "both packages have the same executable"
+    with writing(hosts, start_handwritten(hosts)) as sessions:
+        anonymous = hosts[0].run(f"{EXPORTS}unset OXKEEPER_JAAS\noxkeeper shell --timeout 5s create /anonymous")
+        assert anonymous.returncode != 0, "the servers do not require SASL"
+        upgrade(hosts, EXPORTS, current, sessions)
+        roll(hosts, EXPORTS, previous, blocks("upgrading.md", "Downgrading")[0], sessions)
+        summary(f"{previous.version} to {current.version} and back: {audit(hosts, EXPORTS, sessions, rolls=2)}")
+
+
+@pytest.mark.limit(900)
+def test_a_generated_ensemble_keeps_its_lock_down_through_an_upgrade_under_load(previous, current, hosts, summary):
+    options = start_generated(hosts)
+    lock_down = f"{ADMIN_ENV}oxkeeper shell setAcl --inherit -R /app x509:CN=app:cdrwa"
+    hosts[0].do(f"{ADMIN_ENV}oxkeeper shell create /app\n{lock_down}")
+    with writing(hosts, options, "/app") as sessions:
+        upgrade(hosts, ADMIN_ENV, current, sessions)
+        figures = audit(hosts, ADMIN_ENV, sessions, rolls=1)
+        summary(f"{previous.version} to {current.version} with a lock-down: {figures}")
+        # The sessions have created all their znodes with the open ACL, under leaders of both releases.
+        assert hosts[0].do(f"{ADMIN_ENV}oxkeeper shell find /app --open") == ""
+        other = f"cd oxkeeper-init\noxkeeper shell --connect {CONNECT} --ca ca.pem --cert other.pem"
+        assert "app" in hosts[0].do(f"{other} ls /").split()
+        assert hosts[0].run(f"{other} get {sessions[0].ephemeral}").returncode == 1
+        # The release notes ask for this repetition.
+        hosts[0].do(lock_down)
+        sessions[0].write()
+        assert hosts[0].do(f"{ADMIN_ENV}oxkeeper shell find /app --open") == ""
