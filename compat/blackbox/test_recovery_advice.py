@@ -168,7 +168,9 @@ def test_the_log_tools_report_a_truncated_newest_log(tmp_path, clients, extra):
     (log,) = logs(server.data)
     assert "acknowledged" not in run(server, f"oxkeeper log verify {log}").stdout
     os.truncate(log, 16 + sum(13 + len(payload) for _, _, payload in list(log_records(log))[:3]) + extra)
-    assert "has acknowledged transactions up to" in run(server, f"oxkeeper log verify {log}").stdout
+    verified = run(server, f"oxkeeper log verify {log}")
+    assert verified.returncode == 1 and "has acknowledged transactions up to" in verified.stdout
+    assert "separate dataDir" not in verified.stdout
     refusal(server.start())
     follow(server, commands(run(server, f"oxkeeper log repair {log}").stdout))
     assert served_for_good(server, clients) == FIRST_LOG[:2]

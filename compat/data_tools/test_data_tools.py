@@ -266,6 +266,18 @@ def test_a_snapshot_in_the_data_dir_covers_a_gap_in_a_separate_log_dir(data, tmp
     assert code != 0 and "snapshot" in error
 
 
+def test_a_gap_between_the_newest_snapshot_and_the_oldest_log_is_found(copy):
+    logs, snapshots = by_zxid(copy, "log"), by_zxid(copy, "snapshot")
+    for snapshot in snapshots[1:]:
+        snapshot.unlink()
+    assert oxkeeper("log", "verify", copy)[0] == oxkeeper("log", "verify", logs[-1])[0] == 0
+    for log in logs[:-1]:
+        log.unlink()
+    for argument in (copy, logs[-1]):
+        code, text, _ = oxkeeper("log", "verify", argument)
+        assert code == 1 and "in between are missing" in text
+
+
 def test_a_closed_pipe_does_not_hide_damage(copy):
     log, snapshot = by_zxid(copy, "log")[1], by_zxid(copy, "snapshot")[-1]
     flip(log, offsets(log)[3] + 30)

@@ -36,7 +36,7 @@ use crate::{image, install, manual};
 /// failure belongs to the change under test. `cargo xtask sim --fresh` tries new ones.
 const SHORT_SIM_SEEDS: &str = "0..50";
 const WHOLE_SIM_SEEDS: &str = "0..1000";
-const BUILD_TIME: &str = "The build is running. The first one takes about 9 minutes on two cores.";
+const BUILD_TIME: &str = "The build is running. A first one can take 6 minutes on two cores.";
 
 #[derive(Args)]
 pub struct TestArgs {

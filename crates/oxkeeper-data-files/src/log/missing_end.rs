@@ -32,12 +32,13 @@ pub fn describe(
     let last = last.or(files::Kind::Log.zxid(log).map(|first| Zxid(first.0 - 1)))?;
     let end = End { has_snapshot: true, last, stranded: None };
     let Verdict::Lost { to, .. } = evidence?.verdict(end) else { return None };
-    // The caller may not know of a separate dataDir, so the text names that exception.
-    files::snapshot_in(data_dir, to).is_none().then(|| {
-        format!(
-            "The server has acknowledged transactions up to {to}, but this log ends before that. \
-             {MAY_BE_A_COPY}. Otherwise this server has lost the missing transactions, unless a \
-             snapshot in a separate dataDir has them."
-        )
-    })
+    let exception = match files::snapshot_in(data_dir, Zxid::ZERO) {
+        Some(newest) if files::Kind::Snapshot.zxid(&newest) >= Some(to) => return None,
+        Some(_) => "",
+        None => ", unless a snapshot in a separate dataDir has them",
+    };
+    Some(format!(
+        "The server has acknowledged transactions up to {to}, but this log ends before that. \
+         {MAY_BE_A_COPY}. Otherwise this server has lost the missing transactions{exception}."
+    ))
 }

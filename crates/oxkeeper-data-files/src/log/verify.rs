@@ -40,7 +40,7 @@ pub struct Report {
     pub unfinished: bool,
     /// A description of each problem.
     pub problems: Vec<String>,
-    /// Says that the log ends before the last acknowledged transaction.
+    /// Says that the log ends before the last acknowledged transaction. It is then not whole.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }
@@ -128,6 +128,15 @@ pub fn verify_all(
     Ok(())
 }
 
+/// The zxid of the newest snapshot, if `log` is the oldest log and begins after it. A start then
+/// goes from that snapshot straight to `log`.
+fn snapshot_before(log: &Path, data_dir: &Path) -> Option<Zxid> {
+    let first = Kind::Log.zxid(log)?;
+    let snapshot = Kind::Snapshot.zxid(&files::snapshot_in(data_dir, Zxid::ZERO)?)?;
+    let logs = files::directly_in(Kind::Log, files::directory_of(log)).ok()?;
+    (snapshot < first && Kind::Log.zxid(logs.first()?) == Some(first)).then_some(snapshot)
+}
+
 /// Verifies one log. `previous` is the last zxid of the logs before it, for finding gaps.
 pub fn verify(
     path: &Path,
@@ -136,6 +145,7 @@ pub fn verify(
     progress: &dyn Progress,
 ) -> Result<Report, Error> {
     let data_dir = data_dir.unwrap_or(files::directory_of(path));
+    let previous = previous.or_else(|| snapshot_before(path, data_dir));
     let mut order = Order { data_dir, previous, problems: Vec::new(), more: 0 };
     let (mut records, mut first) = (0, None);
     let evidence = missing_end::evidence(path);
@@ -160,16 +170,17 @@ pub fn verify(
         problems.push(problem);
         problems.extend(consequence(path, data_dir));
     }
+    let warning = missing_end::describe(path, data_dir, ending.last, evidence);
     Ok(Report {
         file: path.display().to_string(),
-        whole: problems.is_empty(),
+        whole: problems.is_empty() && warning.is_none(),
         records,
         first,
         last: ending.last,
         bytes: ending.offset,
         unfinished: ending.reason == EndReason::Unfinished,
         problems,
-        warning: missing_end::describe(path, data_dir, ending.last, evidence),
+        warning,
     })
 }
 
