@@ -6,7 +6,7 @@ use oxkeeper_proto::{Acl, OpCode, Zxid};
 use oxkeeper_replica::Input;
 use oxkeeper_state::State;
 use oxkeeper_storage::{ClosedDirectory, MemDisk, PurgeStep, StorageError};
-use oxkeeper_zab::{DiskRequest, History, Input as Z, Proposal};
+use oxkeeper_zab::{DiskRequest, History, HistoryRelation, Input as Z, Proposal};
 
 use crate::common::{NOW, names, standalone, store_settings};
 
@@ -99,16 +99,23 @@ fn appends_are_durable_before_a_later_operation_begins() {
 
 #[test]
 fn a_snapshot_of_a_replaced_history_is_not_published() {
-    let disk = MemDisk::new("d");
-    let mut server = standalone(&disk);
-    let job = grow_to(&mut server, 4);
-    let history = job.history();
-    let SnapshotStep::Complete(complete) = job.run().unwrap() else { panic!("not complete") };
-    let truncate = Op::Request(DiskRequest::Truncate(Zxid::new(0, 2)));
-    let publish = Op::Publish { history, complete: Some(complete) };
-    let (texts, _) = run(&mut server, vec![truncate, publish]).unwrap();
-    assert_eq!(texts, ["reloaded 0x2"]);
-    assert_eq!(names(&disk, "snapshot."), ["snapshot.0"]);
+    let cut = Zxid::new(0, 2);
+    // A reload also removes the snapshot's temporary file. The other two requests leave it.
+    for (request, answers) in [
+        (DiskRequest::Truncate(cut), &["reloaded 0x2"][..]),
+        (DiskRequest::TruncateLog(cut), &[]),
+        (DiskRequest::Replacing(HistoryRelation::Unknown), &[]),
+    ] {
+        let disk = MemDisk::new("d");
+        let mut server = standalone(&disk);
+        let job = grow_to(&mut server, 4);
+        let history = job.history();
+        let SnapshotStep::Complete(complete) = job.run().unwrap() else { panic!("not complete") };
+        let publish = Op::Publish { history, complete: Some(complete) };
+        let (texts, _) = run(&mut server, vec![Op::Request(request), publish]).unwrap();
+        assert_eq!(texts, answers);
+        assert_eq!(names(&disk, "snapshot."), ["snapshot.0"]);
+    }
 }
 
 #[test]

@@ -678,9 +678,11 @@ fn a_member_that_was_restored_alone_neither_replaces_nor_stops_the_others() {
                 world.pass(rng.below(3_000) as u64);
                 world.start(*id);
             }
-            assert!(
-                world.settle(LONG_MS, |world| [1, 2].iter().all(|id| world.server(*id).serving))
-            );
+            assert!(world.settle(LONG_MS, |world| {
+                // They would refuse it afterward, but lose the time of an election.
+                assert!(![1, 2].map(|id| world.zab(id).leader()).contains(&Some(3)), "seed {seed}");
+                [1, 2].iter().all(|id| world.server(*id).serving)
+            }));
             assert!(!world.server(3).serving, "seed {seed}");
             assert_eq!([1, 2].map(|id| world.server(id).tree.len()), [writes; 2], "seed {seed}");
             write(&mut world, 1);

@@ -5,7 +5,7 @@ mod conventions;
 use super::Simulation;
 use super::servers::{CRASHES, ISOLATED, NEVER_READY};
 use crate::api::{Phase, QuorumSasl, RestorePoint, TlsMode};
-use crate::model::{Action, Check, Observation, Seconds};
+use crate::model::{Action, Check, LOCK_TIME, Observation, Seconds};
 use crate::plan::{EXPIRES_SOON, plan};
 
 impl Simulation {
@@ -117,6 +117,21 @@ fn no_pod_is_stopped_whose_successor_lacks_a_usable_certificate() {
             plan(&simulation.world.goal, &seen, simulation.world.now).progress.reason,
             reason
         );
+    }
+}
+
+#[test]
+fn no_action_begins_while_an_earlier_one_holds_the_lock() {
+    let mut simulation = Simulation::healthy(3);
+    simulation.wait();
+    let (mut seen, now) = (simulation.world.observe(), simulation.world.now);
+    seen.pods[0].template.revision = "earlier".to_owned();
+    // The last lock was written with a wrong clock.
+    for (end, is_held) in [(now + LOCK_TIME, true), (now, false), (now + 5 * LOCK_TIME, false)] {
+        seen.record.as_mut().unwrap().locked_until = Some(end);
+        let plan = plan(&simulation.world.goal, &seen, now);
+        assert_eq!(plan.progress.reason == "ActionInProgress", is_held);
+        assert_eq!(plan.action.is_none(), is_held);
     }
 }
 

@@ -161,6 +161,8 @@ fn one_member_that_hears_nothing_disturbs_nobody() {
     run(&mut world, "stall 1 | pass 800 | flow 1 | pass 2000 | A: set /a new");
     assert_eq!(heard(&mut world, "A"), ["set /a new -> ok"]);
     assert_eq!(world.log(3).last().unwrap().zxid.epoch(), 1);
+    // A member that leaves holds its clients, so they would not show that it has.
+    assert!(world.replica(1).zab().unwrap().last_loss().is_none());
 }
 
 #[test]

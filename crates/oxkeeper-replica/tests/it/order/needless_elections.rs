@@ -73,6 +73,15 @@ fn an_observer_does_not_repeat_the_write_of_a_client_that_has_moved_to_its_maste
 }
 
 #[test]
+fn a_move_from_an_observer_to_its_master_is_logged() {
+    let mut world = with_client(MASTERS, 4);
+    let master = world.replica(4).zab().unwrap().observer_master().unwrap();
+    let before = world.replica(3).zab().unwrap().next_zxid().unwrap();
+    run(&mut world, &format!("B resumes {master} as A | settle"));
+    assert_eq!(world.replica(3).zab().unwrap().next_zxid().unwrap().0, before.0 + 1);
+}
+
+#[test]
 fn after_a_needless_election_the_next_leader_may_pause_for_longer() {
     for (timeout_ms, epoch) in [(30_000, 2), (900, 3)] {
         let mut world = start(THREE);
