@@ -98,6 +98,8 @@ impl Workshop {
         let file = std::fs::File::create(&log)?;
         let mut command = Command::new(program);
         command.args(words).stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
+        // A failing property test saves its case below the working directory.
+        command.current_dir(self.copy.path());
         let mut child = command.spawn()?;
         let start = Instant::now();
         let ended = loop {
