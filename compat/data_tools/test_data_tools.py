@@ -189,6 +189,8 @@ def test_a_record_that_was_never_finished_is_no_damage(copy):
     at = offsets(path)
     with path.open("r+b") as file:
         file.truncate(at[-1] - 5)
+    # This file shows that the record was once complete. A server would refuse to start beside it.
+    (copy / "acknowledged").unlink(missing_ok=True)
     code, text, _ = oxkeeper("log", "verify", path)
     assert code == 0 and "was never written completely" in text
 
