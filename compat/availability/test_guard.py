@@ -6,6 +6,7 @@ import json
 import resource
 import shutil
 import socket
+import struct
 import time
 import urllib.error
 import urllib.request
@@ -21,6 +22,7 @@ from compat.support import harness, memory_limit
 from compat.support import rawclient as wire
 from compat.support.commands import oxkeeper
 from compat.support.measure import memory_mib
+from compat.support.rawclient import ops
 from compat.support.servers import APACHE, LIMIT_S, PRODUCTION, connect, slow_disk, start_led_by_last
 
 pytestmark = pytest.mark.slow
@@ -296,7 +298,12 @@ def test_large_requests_under_a_rate_limit_stay_in_their_sockets(start):
         with wire.Client(("127.0.0.1", server.client_port), LIMIT_S, source=("127.0.0.2", 0)) as client:
             client.handshake(timeout_ms=60_000)
             client.sock.settimeout(LIMIT_S)
-            return client.call(*wire.create("/junk/large", bytes(1_000_000)), timeout=LIMIT_S).err
+            xid = client.send(*wire.create("/junk/large", bytes(1_000_000)))
+            # The server cannot see a ping behind a delayed request, so it sends ping replies unasked.
+            while (header := struct.unpack_from(">iqi", client.recv_frame(LIMIT_S))) == (ops.XID_PING, -1, ops.OK):
+                pass
+            assert header[0] == xid
+            return header[2]
 
     with ThreadPoolExecutor(100) as pool:
         errors = pool.map(send, range(100))

@@ -27,7 +27,7 @@ class Twin(Group):
 
 
 def changes(group):
-    """About thirty changes; observers 4 to 7 need not run. In Apache's texts ids from 8 on come in any order."""
+    """About thirty changes; observers 4 to 7 need not run."""
     one, two, three = group
     lines = [server.member_line() for server in group]
     observer = "server.{}=127.0.0.1:1{}:2{}:observer;{}".format
@@ -83,6 +83,13 @@ def left_behind(group):
     return texts, files
 
 
+def ascending(text):
+    """Sorts the lines of the servers, which Apache ZooKeeper writes in the order of its JVM's hash map."""
+    lines = text.split("\n")
+    count = sum(line.startswith("server.") for line in lines)
+    return "\n".join(sorted(lines[:count]) + lines[count:])
+
+
 @pytest.mark.limit(240)
 def test_thirty_changes_leave_the_files_that_apache_leaves(kind, tmp_path):
     if reason := harness.unavailable(REFERENCE):
@@ -92,6 +99,6 @@ def test_thirty_changes_leave_the_files_that_apache_leaves(kind, tmp_path):
     expected = left_behind(reference)
     shutil.move(place, tmp_path / REFERENCE)
     texts, files = left_behind(Twin(kind, place, of=reference))
-    assert texts == expected[0]
+    assert (texts if kind == "oxkeeper" else [*map(ascending, texts)]) == [*map(ascending, expected[0])]
     assert files == expected[1]
     assert len(files) == 3 * (len(texts) + 2), "zoo.cfg, its backup, and a dynamic file for every version"
