@@ -83,6 +83,12 @@ impl Target {
         format!("{}-unknown-linux-gnu", self.machine())
     }
 
+    /// The directory of Debian's own libraries. A package's dependencies must come from these, even
+    /// if the loader prefers the `libgcc_s` of a newer compiler, which belongs to no package.
+    pub fn debian_libraries(self) -> String {
+        format!("/lib/{}-linux-gnu", self.machine())
+    }
+
     /// Debian's name for a tool of GCC or binutils that works on this platform's files.
     pub fn tool(self, name: &str) -> String {
         format!("{}-linux-gnu-{name}", self.machine())

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::binary::Target;
 use crate::tools::{
     Outcome, cargo, command, files_below, output, read_text, root, run, target_dir,
 };
@@ -81,6 +82,8 @@ pub fn deb(commit: &str) -> Outcome<PathBuf> {
         let log = |format| output(&mut command("git", &["log", "-1", format, commit]));
         let mut dist = command(target.join("quick/xtask"), &["dist", "deb", "--kerberos-binary"]);
         dist.arg(target.join("quick/oxkeeper")).arg("--out").arg(&out);
+        // dpkg-shlibdeps searches this path first.
+        dist.env("LD_LIBRARY_PATH", Target::host()?.debian_libraries());
         dist.env("SOURCE_DATE_EPOCH", log("--format=%ct")?.trim());
         dist.env("DEBFULLNAME", log("--format=%cn")?.trim());
         dist.env("DEBEMAIL", log("--format=%ce")?.trim());

@@ -70,6 +70,8 @@ fn add_control_files(tree: &mut Tree, payload: &Payload, maintainer: &str) -> Ou
     let mut shlibdeps = command("dpkg-shlibdeps", &["-O"]);
     if let Some(sysroot) = Sysroot::of(payload.kind, payload.target)? {
         sysroot.configure_shlibdeps(&mut shlibdeps);
+    } else {
+        shlibdeps.arg(format!("-l{}", payload.target.debian_libraries()));
     }
     shlibdeps.arg(directory.path().join("usr/bin/oxkeeper"));
     let libraries = output(shlibdeps.current_dir(directory.path()))?;
