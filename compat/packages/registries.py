@@ -1,17 +1,14 @@
 """A container registry on loopback, which demands a login."""
 
 import subprocess
-import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import bcrypt
 import yaml
 
 from compat.support.harness import free_port, until
-
-with warnings.catch_warnings(action="ignore"):
-    import crypt
 
 USER, PASSWORD = "maintainer", "its-password"
 
@@ -20,7 +17,8 @@ USER, PASSWORD = "maintainer", "its-password"
 def serve(directory: Path) -> Iterator[str]:
     """Runs an empty registry with its files in `directory`, and yields its address."""
     address = f"127.0.0.1:{free_port()}"
-    (directory / "users").write_text(f"{USER}:{crypt.crypt(PASSWORD, crypt.METHOD_BLOWFISH)}\n")
+    hashed = bcrypt.hashpw(PASSWORD.encode(), bcrypt.gensalt(rounds=4)).decode()
+    (directory / "users").write_text(f"{USER}:{hashed}\n")
     config = {
         "version": 0.1,
         "storage": {"filesystem": {"rootdirectory": str(directory / "registry")}},
