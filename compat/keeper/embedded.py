@@ -15,6 +15,8 @@ from typing import Any, Self
 CACHE = Path(__file__).resolve().parents[1] / ".cache"
 #: The directory of each version of the engine.
 ENGINES = {"26.9": CACHE / "chdb", "26.12": CACHE / "chdb-26.12"}
+#: Debian's Python, because the engine 26.9 cannot be imported into Python 3.15. This file must run on 3.11.
+PYTHON = "/usr/bin/python3"
 CONFIG = """<clickhouse>
   <logger><level>debug</level><log>{directory}/clickhouse.log</log><async>false</async></logger>
   <send_crash_reports><enabled>false</enabled></send_crash_reports>
@@ -47,7 +49,7 @@ class ClickHouse:
     def __enter__(self) -> Self:
         with (self.directory / "errors.txt").open("wb") as errors:
             self.process = subprocess.Popen(
-                [sys.executable, "-P", __file__],
+                [PYTHON, "-P", __file__],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=errors,
