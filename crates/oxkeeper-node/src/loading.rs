@@ -99,8 +99,8 @@ impl Database for ReportingDatabase<'_> {
         Ok(())
     }
 
-    fn began_empty(&self) -> bool {
-        self.database.began_empty()
+    fn has_confirmed_digest(&self) -> bool {
+        self.database.has_confirmed_digest()
     }
 
     fn apply(&mut self, payload: &Payload<'_>, bytes: &[u8]) -> Result<DigestCheck, String> {

@@ -178,9 +178,9 @@ pub trait Database: SnapshotSink {
     fn snapshot_loaded(&mut self, zxid: Zxid, digest: Option<SnapshotDigest>)
     -> Result<(), String>;
 
-    /// Whether the snapshot held the tree of a new ensemble. The first digest in the log must then
-    /// match, unless transactions are missing before it.
-    fn began_empty(&self) -> bool {
+    /// Whether the loaded tree is that of a new ensemble, or has the digest that its snapshot names.
+    /// The first digest in the log must then match, unless transactions are missing before it.
+    fn has_confirmed_digest(&self) -> bool {
         false
     }
 

@@ -14,8 +14,9 @@ pub struct StateDatabase {
     seed: u64,
     options: Options,
     stage: Stage,
-    /// See [`Database::began_empty`].
     began_empty: bool,
+    /// Whether the loaded tree has the digest that the snapshot names for its own zxid.
+    matches_snapshot: bool,
     infers_settings: bool,
     snapshot_bytes: u64,
 }
@@ -36,6 +37,7 @@ impl StateDatabase {
             options,
             stage: Stage::Empty,
             began_empty: false,
+            matches_snapshot: false,
             infers_settings: false,
             snapshot_bytes: 0,
         }
@@ -51,6 +53,11 @@ impl StateDatabase {
         let mut state = State::with_options(self.seed, self.options);
         state.infers_settings = self.infers_settings;
         state
+    }
+
+    /// Whether the loaded snapshot held the tree of a new ensemble.
+    pub fn began_empty(&self) -> bool {
+        self.began_empty
     }
 
     /// The size that the loaded snapshot would have without compression.
@@ -132,6 +139,10 @@ impl Database for StateDatabase {
                     && state.digest() == State::with_options(self.seed, self.options).digest();
                 if let Some(digest) = known {
                     state.expect_digest(digest.zxid, digest.tree as u64);
+                    self.matches_snapshot = digest.zxid == zxid
+                        && state.digests_enabled()
+                        && state.is_verified()
+                        && state.has_digest(digest.tree as u64);
                 } else if self.began_empty {
                     state.mark_exact();
                 } else if digest.is_some_and(|digest| digest.zxid == Zxid::ZERO) {
@@ -150,8 +161,8 @@ impl Database for StateDatabase {
         Ok(())
     }
 
-    fn began_empty(&self) -> bool {
-        self.began_empty
+    fn has_confirmed_digest(&self) -> bool {
+        self.began_empty || self.matches_snapshot
     }
 
     fn apply(&mut self, payload: &Payload<'_>, _bytes: &[u8]) -> Result<DigestCheck, String> {

@@ -89,7 +89,7 @@ pub(crate) struct Replay<'a> {
     pub unproven: Option<Unproven>,
     /// Whether a change of epoch stays unproven, even if the next digest matches.
     has_lasting_doubt: bool,
-    /// Whether the last compared digest matched the tree. Initially true if the tree began empty.
+    /// Whether the last compared digest matched the tree. The snapshot's own counts as the first.
     digests_agree: bool,
     /// The error to return if the next digest does not match the tree. Set when a gap before a new
     /// epoch is possible, and the epoch's first record has no digest to compare.
@@ -135,7 +135,7 @@ impl<'a> Replay<'a> {
         database: &mut impl Database,
         until: &mut Until,
     ) -> Result<(), StorageError> {
-        self.digests_agree = database.began_empty();
+        self.digests_agree = database.has_confirmed_digest();
         until.is_reached = self.last == until.zxid;
         for_each_batch(reader, |batch| {
             let mut payloads = Vec::with_capacity(PREFETCH_COUNT);

@@ -146,8 +146,8 @@ impl Database for Survey {
         self.tree.as_mut().map_or(Ok(()), |tree| tree.snapshot_loaded(zxid, digest))
     }
 
-    fn began_empty(&self) -> bool {
-        self.tree.as_ref().is_some_and(Database::began_empty)
+    fn has_confirmed_digest(&self) -> bool {
+        self.tree.as_ref().is_some_and(Database::has_confirmed_digest)
     }
 
     fn apply(&mut self, payload: &Payload<'_>, bytes: &[u8]) -> Result<DigestCheck, String> {

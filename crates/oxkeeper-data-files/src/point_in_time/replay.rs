@@ -110,8 +110,8 @@ impl Database for &mut Replay {
         if end <= self.bound { Ok(()) } else { Err(format!("it is fuzzy up to {end}")) }
     }
 
-    fn began_empty(&self) -> bool {
-        self.database.began_empty()
+    fn has_confirmed_digest(&self) -> bool {
+        self.database.has_confirmed_digest()
     }
 
     fn apply(&mut self, payload: &Payload<'_>, bytes: &[u8]) -> Result<DigestCheck, String> {

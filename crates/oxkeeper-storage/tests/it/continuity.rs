@@ -1,12 +1,14 @@
 //! Tests continuity at a change of epoch, where zxids cannot show that a transaction is missing.
 
 use oxkeeper_proto::Zxid;
-use oxkeeper_state::{Options, State};
+use oxkeeper_proto::snapshot::SnapshotDigest;
+use oxkeeper_proto::txn::DIGEST_VERSION;
+use oxkeeper_state::{Options, State, Walk};
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::DEFAULT_RECORD_LIMIT;
 use oxkeeper_storage::{
-    ClosedDirectory, Dir, Disk, DiskFile, LoadOptions, MemDisk, StorageError, TxnLog, purge,
-    read_range,
+    ClosedDirectory, Compression, Dir, Disk, DiskFile, LoadOptions, MemDisk, Sections,
+    SnapshotWriter, StorageError, TxnLog, purge, read_range,
 };
 
 use crate::common::{
@@ -244,7 +246,7 @@ fn a_digest_proves_or_refutes_continuity() {
     assert_eq!((previous, found), (z(2, 2), z(3, 1)));
 }
 
-/// A mismatch proves a gap only after an earlier match, or after a snapshot of the initial tree.
+/// A mismatch proves a gap only after an earlier match, or after a snapshot of a known digest.
 #[test]
 fn a_digest_that_never_agreed_refutes_nothing() {
     let disk = MemDisk::new("server");
@@ -258,6 +260,36 @@ fn a_digest_that_never_agreed_refutes_nothing() {
     assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(2, 1), z(2, 0)));
     put_snapshot(&disk, Zxid::ZERO);
     assert!(matches!(load_state(&disk), Err(StorageError::Hole { .. })));
+}
+
+/// A copy of only the newest snapshot and the newest log can lack a whole epoch between them.
+#[test]
+fn the_digest_of_a_snapshot_refutes_a_log_that_does_not_follow_it() {
+    let load = |has_gap: bool, digest_error: u64| {
+        let disk = MemDisk::new("server");
+        let mut state = State::with_options(1, Options::default());
+        let zxid = z(1, 1);
+        digested(&mut state, zxid, "/saved");
+        let (mut walk, mut body) = (Walk::begin(&state), Vec::new());
+        walk.put_tables(&mut body);
+        assert!(walk.step(&state, u32::MAX, usize::MAX, &mut body));
+        drop(walk);
+        let tree = (state.digest() + digest_error) as i64;
+        let digest = Some(SnapshotDigest { zxid, version: DIGEST_VERSION, tree });
+        let mut writer = SnapshotWriter::create(disk.clone(), zxid, Compression::None).unwrap();
+        writer.write(&body).unwrap();
+        let complete = writer.complete(&Sections { digest, last_zxid: None }).unwrap();
+        ClosedDirectory::new(disk.clone()).publish(complete).unwrap();
+        if has_gap {
+            digested(&mut state, z(2, 1), "/lost");
+        }
+        put_log(&disk, z(3, 1), &[digested(&mut state, z(3, 1), "/later")]);
+        load_state(&disk).map(|(_, loaded)| loaded.last_zxid)
+    };
+    assert_eq!(load(false, 0).unwrap(), z(3, 1));
+    assert!(matches!(load(true, 0), Err(StorageError::Hole { .. })));
+    // The writer of this snapshot computes other digests, so a mismatch shows nothing.
+    assert_eq!(load(true, 1).unwrap(), z(3, 1));
 }
 
 /// A leader's snapshot at the start of its epoch has counter 0, which no transaction has.
