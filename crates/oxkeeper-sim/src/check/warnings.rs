@@ -49,6 +49,8 @@ pub fn may_warn_of_loss(cluster: &Cluster, ledger: &Ledger, server: usize, warni
         || corrupt && warning.contains("were deleted while it was running")
         || warning.contains("Refusing all writes") && lacks_intact_logs(cluster, ledger, server)
         || corrupt && warning.contains("was deleted or moved before it was complete")
+        // Deleted small files are written again before a snapshot, and a fault can fail that write.
+        || corrupt && warning.contains("Discarded the snapshot") && warning.contains("no storage space")
         // A fault can destroy the only snapshot of a server that has no log yet.
         || corrupt && warning.contains("Resetting currentEpoch")
         // A damaged directory may hold parts of two histories. Other rules check that the

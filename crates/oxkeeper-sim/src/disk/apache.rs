@@ -6,7 +6,6 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::log_file::HEADER;
-use oxkeeper_storage::log_reader::log_files;
 use oxkeeper_storage::pairing::DATA_MARKER;
 use oxkeeper_storage::{Dir, Disk, LogReader, MemDisk, names};
 
@@ -98,8 +97,9 @@ pub fn leave_to_apache(world: &mut World<'_>, server: usize, pick: u64) {
     for name in ["acknowledged", "seams"] {
         disk.vanish(Dir::Logs, name);
     }
-    // Without a watermark and without a log, our own directory would look emptied.
-    if log_files(&disk).is_ok_and(|logs| logs.is_empty()) {
+    // Without a watermark and without a record, our own directory would look emptied.
+    let reader = LogReader::new(disk.clone(), Zxid::ZERO, 1 << 20);
+    if reader.is_ok_and(|mut reader| matches!(reader.next_record(), Ok(None))) {
         disk.vanish(Dir::Snapshots, DATA_MARKER);
     }
     let older = world.cluster.servers[server].attic.restore(&disk);
