@@ -167,17 +167,13 @@ fn load_intact<D: Disk, T: Database>(
     // The previous process may have renamed a file without syncing the directory. This process
     // relies on the new file, so a power loss must not bring the old one back.
     sync_both(disk)?;
-    let check_epochs = |last| match options.on_damage {
-        OnDamage::Report => EpochFiles::new(disk.clone()).check(last).map(drop),
-        OnDamage::Refuse => Ok(()),
-    };
-    check_epochs(Zxid::ZERO)?;
+    check_epochs(disk, options, Zxid::ZERO)?;
     let mut warnings = Vec::new();
     let mut base = find_base(disk, options, make, &mut warnings)?;
     let mut unbounded = Until::new(Zxid(i64::MAX));
     let evidence = Evidence::read(disk, options.record_limit)?;
     let (mut replay, end) = base.replay(disk, options, evidence, &mut unbounded, &mut warnings)?;
-    check_epochs(replay.last)?;
+    check_epochs(disk, options, replay.last)?;
     remove_leftovers(disk, &evidence)?;
     let lost_tail = match end.recover(&mut warnings)? {
         Verdict::Lost { to, .. } if options.on_lost_tail == OnLostTail::Report => Some(to),
@@ -420,6 +416,14 @@ fn empty_database<D: Disk, T: Database>(
     Ok(database)
 }
 
+/// If the caller wants damage reported, checks the epoch files against a history that ends at `last`.
+fn check_epochs<D: Disk>(disk: &D, options: &LoadOptions, last: Zxid) -> Result<(), StorageError> {
+    match options.on_damage {
+        OnDamage::Report => EpochFiles::new(disk.clone()).check(last).map(drop),
+        OnDamage::Refuse => Ok(()),
+    }
+}
+
 /// Finishes a snapshot installation that a crash interrupted, and returns the loaded snapshot.
 fn finish_installation<D: Disk, T: Database>(
     disk: &D,
@@ -430,6 +434,8 @@ fn finish_installation<D: Disk, T: Database>(
     let Some(installation) = Installation::interrupted(disk)? else { return Ok(None) };
     match try_snapshot(disk, options, &installation.snapshot, make()) {
         Ok(loaded) => {
+            // A damaged directory must keep all its files until a leader replaces them.
+            check_epochs(disk, options, installation.zxid)?;
             let epoch = current_epoch(disk)?.unwrap_or(0);
             WatermarkWriter::open(disk, installation.zxid, epoch)?.set(installation.zxid, epoch)?;
             installation.finish(disk)?;

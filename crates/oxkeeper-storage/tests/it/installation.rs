@@ -5,13 +5,14 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, State};
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::{
-    ClosedDirectory, Compression, Dir, Disk, DiskFile, MemDisk, SnapshotWriter, StorageError,
+    ClosedDirectory, Compression, Dir, Disk, DiskFile, LoadOptions, MemDisk, OnDamage,
+    SnapshotWriter, StorageError,
 };
 
 use crate::common;
 use crate::common::{
-    Rng, append, data_files, digested, load_state, open_log, payload, put_log, put_snapshot,
-    snapshot, z,
+    Rng, append, data_files, digested, load_state, load_with, open_log, payload, put_log,
+    put_snapshot, snapshot, z,
 };
 
 fn install_snapshot(disk: &MemDisk, last: Zxid, zxid: Zxid) {
@@ -39,6 +40,33 @@ fn an_installed_snapshot_replaces_all_that_was_there() {
         assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(5, 1), z(4, 100)));
         assert!(disk.list(Dir::Snapshots).unwrap().iter().all(|name| name != "adopting"));
     }
+}
+
+#[test]
+fn an_installation_is_not_finished_if_the_epoch_files_contradict_it() {
+    let mut interrupted = 0;
+    for failing in 1..12 {
+        let mut disk = MemDisk::new("server");
+        old_history(&disk);
+        let complete = snapshot(&disk, z(4, 100));
+        let mut log = open_log(&disk, z(1, 5));
+        disk.fail_sync(failing);
+        if log.install_snapshot(complete, Unknown).is_ok() {
+            continue;
+        }
+        disk.kill();
+        let files = || (data_files(&disk), disk.bytes(Dir::Snapshots, "adopting"));
+        let before = files();
+        if before.1.is_none() || !before.0.contains(&"snapshot.400000064".to_owned()) {
+            continue;
+        }
+        interrupted += 1;
+        disk.put(Dir::Snapshots, "currentEpoch", b"1");
+        let options = LoadOptions { on_damage: OnDamage::Report, ..LoadOptions::default() };
+        assert!(load_with(&disk, &options).unwrap().1.damage.is_some(), "sync {failing}");
+        assert_eq!(files(), before, "sync {failing}");
+    }
+    assert!(interrupted > 0);
 }
 
 /// A failed directory sync ends the process, and the power fails during the restart. The snapshot's
