@@ -78,8 +78,8 @@ fn describe(error: &StorageError) -> Option<(&str, String)> {
             offset,
             problem: problem @ (ShortHeader { .. } | Magic { .. } | Length { .. } | Checksum { .. }),
         } => (file, format!("{file}, byte {offset}: {problem}")),
-        StorageError::Hole { file, offset, found, previous, .. } => {
-            (file, format!("{file}, byte {offset}: the log jumps from {previous} to {found}"))
+        StorageError::Hole { file, offset, found, previous, evidence } => {
+            (file, format!("{file}, byte {offset}: {}", evidence.describe(*previous, *found)))
         }
         StorageError::Unbridged { snapshot, why, reached, .. } => {
             (snapshot, format!("{why}. The logs can replace that snapshot only up to {reached}"))

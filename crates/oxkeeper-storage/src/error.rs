@@ -17,6 +17,46 @@ const REPLACE_MEMBER_DATA: &str = "If the other members of this server's ensembl
                                    again: it then copies all data from the leader. Keep the old \
                                    directories until you have checked that data.";
 
+/// What shows that transactions are missing between two records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HoleEvidence {
+    /// The zxids of the two records.
+    Zxids,
+    /// This transaction preceded the second record, but is not in the history.
+    Known(Zxid),
+    /// The second record begins an epoch, and no digest matches the tree from there on.
+    Digests,
+}
+
+impl HoleEvidence {
+    /// Describes the hole between `previous` and `found`, without advice.
+    pub fn describe(self, previous: Zxid, found: Zxid) -> String {
+        let jump = format!("the log jumps from {previous} to {found}");
+        match self {
+            Self::Zxids => format!("{jump}, and the transactions in between are missing"),
+            Self::Known(known) => {
+                format!("{jump}, and transaction {known}, which this server once had, is missing")
+            }
+            Self::Digests => format!(
+                "{jump}, and its digests differ from the tree from there on. Either the \
+                 transactions in between are missing, or the leader of the new epoch had another \
+                 tree or computed other digests"
+            ),
+        }
+    }
+
+    fn advice(self) -> String {
+        let remedies = format!(
+            "{MEMBER_HEALS} For a standalone server, put the missing file back, or restore a backup"
+        );
+        if self == Self::Digests {
+            format!("{remedies}. If no file is missing, see \"Digests do not match\" in the manual")
+        } else {
+            format!("A log file was removed or damaged. {remedies}")
+        }
+    }
+}
+
 /// Why a record of a log cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LogProblem {
@@ -214,12 +254,10 @@ pub enum StorageError {
         /// The problem that was found.
         problem: LogProblem,
     },
-    /// A transaction is missing between two records.
+    /// A transaction is missing between two records, or the digests suggest it.
     #[error(
-        "{file}, byte {offset}: the log jumps from {previous} to {found}, and {}. A log file was \
-         removed or damaged. {MEMBER_HEALS} For a standalone server, put the missing file back, or \
-         restore a backup",
-        missing(*.known)
+        "{file}, byte {offset}: {}. {}",
+        .evidence.describe(*.previous, *.found), .evidence.advice()
     )]
     Hole {
         /// Path of the file with the record after the hole.
@@ -230,8 +268,8 @@ pub enum StorageError {
         found: Zxid,
         /// The zxid of the last record or snapshot before the hole.
         previous: Zxid,
-        /// A transaction that is known to have preceded `found`, but is not in the history.
-        known: Option<Zxid>,
+        /// What shows the hole.
+        evidence: HoleEvidence,
     },
     /// The newest snapshots are unusable, and an older snapshot plus the log cannot replace them.
     #[error(
@@ -345,13 +383,6 @@ pub enum StorageError {
         /// Why the truncation is impossible.
         reason: String,
     },
-}
-
-fn missing(known: Option<Zxid>) -> String {
-    match known {
-        None => "the transactions in between are missing".to_owned(),
-        Some(known) => format!("transaction {known}, which this server once had, is missing"),
-    }
 }
 
 fn gap(reached: Zxid, next: Option<Zxid>, zxid: Zxid) -> String {

@@ -92,7 +92,7 @@ pub use container::Compression;
 pub use damage::Damage;
 pub use disk::{Dir, Disk, DiskError, DiskFile, Space, is_disk_full};
 pub use epochs::EpochPreparer;
-pub use error::StorageError;
+pub use error::{HoleEvidence, StorageError};
 pub use load::{Database, LoadOptions, Loaded, LoggedTxn, OnDamage, OnLostTail, load, load_until};
 pub use log_range::{LogSpan, diff_limit, read_range};
 pub use log_reader::{LogReader, LogRecord};

@@ -1,8 +1,9 @@
 //! Applies the log on top of a snapshot, and checks it for missing transactions.
 //!
 //! The [continuity rule](crate::continuity) cannot always rule out a gap at a change of epoch. The
-//! replay then checks the tree digest in the new epoch's first record. If the digest is also
+//! replay then checks the tree digests from the new epoch's first record on. If they are also
 //! inconclusive, the record is accepted as in Apache ZooKeeper, and the possible gap is recorded.
+//! One mismatch is no evidence: Apache ZooKeeper logs a wrong digest for a few kinds of request.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -14,7 +15,7 @@ use oxkeeper_proto::{DecodeError, Zxid};
 
 use crate::continuity::{Continuity, PreviousZxids};
 use crate::disk::{Dir, Disk};
-use crate::error::{LogProblem, StorageError};
+use crate::error::{HoleEvidence, LogProblem, StorageError};
 use crate::load::{LoadOptions, LoggedTxn};
 use crate::log_batch::{Batch, for_each_batch};
 use crate::log_reader::{LogReader, LogRecord};
@@ -91,8 +92,8 @@ pub(crate) struct Replay<'a> {
     has_lasting_doubt: bool,
     /// Whether the last compared digest matched the tree. The snapshot's own counts as the first.
     digests_agree: bool,
-    /// The error to return if the next digest does not match the tree. Set when a gap before a new
-    /// epoch is possible, and the epoch's first record has no digest to compare.
+    /// A possible gap before a new epoch. A matching digest clears it. It is an error if the
+    /// replay ends after a mismatch.
     suspected_hole: Option<StorageError>,
     /// The most recent batches. Their first `recent_skipped` records precede a possible gap.
     recent: VecDeque<Batch>,
@@ -137,7 +138,7 @@ impl<'a> Replay<'a> {
     ) -> Result<(), StorageError> {
         self.digests_agree = database.has_confirmed_digest();
         until.is_reached = self.last == until.zxid;
-        for_each_batch(reader, |batch| {
+        let replayed = for_each_batch(reader, |batch| {
             let mut payloads = Vec::with_capacity(PREFETCH_COUNT);
             for first in (0..batch.len()).step_by(PREFETCH_COUNT) {
                 payloads.clear();
@@ -150,7 +151,13 @@ impl<'a> Replay<'a> {
             }
             self.remember(batch);
             Ok(ControlFlow::Continue(()))
-        })
+        });
+        self.check_suspected_hole().and(replayed)
+    }
+
+    /// Fails if the digests have differed since a possible gap.
+    fn check_suspected_hole(&mut self) -> Result<(), StorageError> {
+        self.suspected_hole.take_if(|_| !self.digests_agree).map_or(Ok(()), Err)
     }
 
     /// Applies `payloads`, which are the decoded records of `batch` from index `first` on.
@@ -168,7 +175,10 @@ impl<'a> Replay<'a> {
             let is_proven = match self.previous_zxids.continuity(self.last, record) {
                 Continuity::Proven => true,
                 Continuity::Unproven => false,
-                Continuity::Gap(known) => return Err(hole(record, self.last, known)),
+                Continuity::Gap(known) => {
+                    let evidence = known.map_or(HoleEvidence::Zxids, HoleEvidence::Known);
+                    return Err(hole(record, self.last, evidence));
+                }
             };
             if payload.as_ref().is_ok_and(|payload| until.stops_at(payload.header)) {
                 self.stopped = true;
@@ -181,10 +191,14 @@ impl<'a> Replay<'a> {
             }
             if digest != DigestCheck::NotCompared {
                 self.digests_agree = digest == DigestCheck::Equal;
-                if let Some(hole) = self.suspected_hole.take().filter(|_| !self.digests_agree) {
-                    return Err(hole);
-                }
+                self.suspected_hole.take_if(|_| self.digests_agree);
+                // A gap whose changes are all overwritten later looks like a wrong digest.
+                self.has_lasting_doubt |= self.suspected_hole.is_some();
                 self.unproven.take_if(|_| !self.has_lasting_doubt);
+                // So a later match would not confirm the tree at the target.
+                if until.overshot > 0 {
+                    self.check_suspected_hole()?;
+                }
             }
             self.last = record.zxid;
             self.replayed += 1;
@@ -233,14 +247,12 @@ impl<'a> Replay<'a> {
         if digest == DigestCheck::Equal && !self.had_snapshot_before(record.zxid) {
             return Ok(true);
         }
-        if digest == DigestCheck::Unequal && self.digests_agree {
-            return Err(hole(record, self.last, None));
-        }
-        // An epoch often begins with failed retries. They have no digest, so the next one decides.
-        let is_postponed = digest == DigestCheck::NotCompared && self.digests_agree;
+        // An epoch often begins with failed retries. They have no digest, so a later one decides.
+        let is_postponed = digest != DigestCheck::Equal && self.digests_agree;
         self.has_lasting_doubt |= !is_postponed || self.had_snapshot_before(record.zxid);
         if is_postponed {
-            self.suspected_hole.get_or_insert_with(|| hole(record, self.last, None));
+            self.suspected_hole
+                .get_or_insert_with(|| hole(record, self.last, HoleEvidence::Digests));
         }
         // Damage can make the previous file appear to end early, so search the rest of it.
         if record.previous_in_file.is_none()
@@ -250,7 +262,7 @@ impl<'a> Replay<'a> {
             && let Some(stranded) = tail::find_stranded(file, *end, self.last, limit)?
             && stranded.first < record.zxid
         {
-            return Err(hole(record, self.last, Some(stranded.last)));
+            return Err(hole(record, self.last, HoleEvidence::Known(stranded.last)));
         }
         self.unproven.get_or_insert(Unproven { before: self.last, after: record.zxid });
         self.contiguous_from = Zxid(record.zxid.0 - 1);
@@ -294,9 +306,9 @@ impl<'a> Replay<'a> {
     }
 }
 
-fn hole(record: &LogRecord<'_>, previous: Zxid, known: Option<Zxid>) -> StorageError {
+fn hole(record: &LogRecord<'_>, previous: Zxid, evidence: HoleEvidence) -> StorageError {
     let (file, offset) = (record.file.to_owned(), record.offset);
-    StorageError::Hole { file, offset, found: record.zxid, previous, known }
+    StorageError::Hole { file, offset, found: record.zxid, previous, evidence }
 }
 
 fn is_lone_check(error: &DecodeError) -> bool {

@@ -287,8 +287,8 @@ fn log_new<D: Disk>(disk: &D, entry: &Entry) {
     if entry.evidence == Some(Evidence::Damaged) {
         return tracing::warn!(
             "This server's damaged files are set aside as entry {number} ({path}), and the \
-             leader's data replaces them. Check the disk. See \"A member has damaged files\" in \
-             the manual"
+             leader's data replaces them. To find the cause, see \"A member has damaged files\" \
+             in the manual"
         );
     }
     let kept = format!(

@@ -194,10 +194,9 @@ impl Search<'_> {
     /// Describes the damage that has ended a replay, without the loader's advice for a server.
     fn explain(&self, replay: &Replay, error: StorageError) -> Result<ReadError, Error> {
         let (problem, reached) = match error {
-            StorageError::Hole { file, previous, found, .. } => (
-                format!("{file}: the transactions between {previous} and {found} are missing"),
-                previous,
-            ),
+            StorageError::Hole { file, previous, found, evidence, .. } => {
+                (format!("{file}: {}", evidence.describe(previous, found)), previous)
+            }
             StorageError::Log { file, offset, problem } => {
                 (format!("{file}, byte {offset}: {problem}"), replay.last.zxid)
             }

@@ -3,12 +3,14 @@
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::SnapshotDigest;
 use oxkeeper_proto::txn::DIGEST_VERSION;
-use oxkeeper_state::{Options, State, Walk};
+use oxkeeper_state::{Options, State, StateDatabase, Walk};
 use oxkeeper_storage::HistoryRelation::Unknown;
+use oxkeeper_storage::HoleEvidence::Known;
 use oxkeeper_storage::log_file::DEFAULT_RECORD_LIMIT;
 use oxkeeper_storage::{
-    ClosedDirectory, Compression, Dir, Disk, DiskFile, LoadOptions, MemDisk, Sections,
-    SnapshotWriter, StorageError, TxnLog, purge, read_range,
+    ClosedDirectory, Compression, Dir, Disk, DiskFile, HoleEvidence, LoadOptions, MemDisk,
+    ReadOnlyDisk, Sections, SnapshotWriter, StorageError, TxnLog, Until, load_until, purge,
+    read_range,
 };
 
 use crate::common::{
@@ -25,9 +27,9 @@ fn span(disk: &MemDisk, from: Zxid, to: Zxid, proven: Zxid) -> Option<(Zxid, Vec
     Some((range.base, range.proposals.into_iter().map(|proposal| proposal.zxid).collect()))
 }
 
-fn hole(disk: &MemDisk) -> (Zxid, Zxid, Option<Zxid>) {
+fn hole(disk: &MemDisk) -> (Zxid, Zxid, HoleEvidence) {
     match load_state(disk).map(|(_, loaded)| loaded.last_zxid) {
-        Err(StorageError::Hole { previous, found, known, .. }) => (previous, found, known),
+        Err(StorageError::Hole { previous, found, evidence, .. }) => (previous, found, evidence),
         other => panic!("{other:?}"),
     }
 }
@@ -128,7 +130,7 @@ fn a_log_that_begins_later_than_its_name_says_has_lost_what_was_there() {
         if !noted {
             disk.remove(Dir::Logs, "seams").unwrap();
         }
-        assert_eq!(hole(&disk), (z(1, 2), z(2, 1), Some(z(1, 3))), "{noted}");
+        assert_eq!(hole(&disk), (z(1, 2), z(2, 1), Known(z(1, 3))), "{noted}");
         assert_eq!(span(&disk, z(1, 1), z(2, 2), z(1, 1)), None, "{noted}");
     }
 }
@@ -188,11 +190,11 @@ fn a_shortened_or_missing_older_log_is_noticed_across_epochs() {
         hole(&disk)
     };
     // A record has 73 bytes, a header 16.
-    assert_eq!(cut("log.100000001", 16 + 3 * 73), (z(2, 1), z(3, 1), Some(z(2, 2))));
-    assert_eq!(cut("log.100000001", 16), (Zxid::ZERO, z(3, 1), Some(z(2, 2))));
+    assert_eq!(cut("log.100000001", 16 + 3 * 73), (z(2, 1), z(3, 1), Known(z(2, 2))));
+    assert_eq!(cut("log.100000001", 16), (Zxid::ZERO, z(3, 1), Known(z(2, 2))));
     let disk = ours();
     disk.remove(Dir::Logs, "log.100000001").unwrap();
-    assert_eq!(hole(&disk), (Zxid::ZERO, z(3, 1), Some(z(2, 2))));
+    assert_eq!(hole(&disk), (Zxid::ZERO, z(3, 1), Known(z(2, 2))));
     let text = load_state(&disk).err().unwrap().to_string();
     assert!(text.contains("0x200000002") && text.contains("0x300000001"), "{text}");
     // An emptied log is detected by its missing header.
@@ -209,7 +211,7 @@ fn records_after_a_hole_of_an_older_log_are_noticed_without_notes() {
     load_state(&disk).unwrap();
     let file = disk.open_for_write(Dir::Logs, "log.100000001").unwrap();
     file.write_at(&[0; 4], 16 + 4 * 73 + 8).unwrap();
-    assert_eq!(hole(&disk), (z(1, 4), z(2, 1), Some(z(1, 9))));
+    assert_eq!(hole(&disk), (z(1, 4), z(2, 1), Known(z(1, 9))));
 }
 
 /// Writes an Apache-style log with digests for each of `epochs`, omitting the `lost` transactions.
@@ -290,6 +292,65 @@ fn the_digest_of_a_snapshot_refutes_a_log_that_does_not_follow_it() {
     assert!(matches!(load(true, 0), Err(StorageError::Hole { .. })));
     // The writer of this snapshot computes other digests, so a mismatch shows nothing.
     assert_eq!(load(true, 1).unwrap(), z(3, 1));
+}
+
+/// Writes two epochs of three transactions. The first `wrong` of the second have a wrong digest.
+fn with_wrong_digests(wrong: u32) -> MemDisk {
+    let disk = MemDisk::new("server");
+    let mut state = State::with_options(1, Options::default());
+    for epoch in [1, 2] {
+        let records = (1..=3).map(|n| {
+            let mut bytes = digested(&mut state, z(epoch, n), &format!("/n{epoch}-{n}"));
+            // The digest is the last field of a record.
+            *bytes.last_mut().unwrap() ^= u8::from(epoch == 2 && n <= wrong);
+            bytes
+        });
+        put_log(&disk, z(epoch, 1), &records.collect::<Vec<_>>());
+    }
+    disk
+}
+
+/// Apache ZooKeeper predicts a wrong digest for a few requests, and for those queued behind them.
+#[test]
+fn a_later_digest_confirms_the_tree_after_a_wrong_prediction() {
+    let (right, _) = load_with(&with_wrong_digests(0), &trusting()).unwrap();
+    for wrong in [1, 2] {
+        let (state, loaded) = load_with(&with_wrong_digests(wrong), &trusting()).unwrap();
+        assert_eq!(state.digest(), right.digest());
+        // A gap whose changes were all overwritten looks the same, so no learner may cross it.
+        assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(2, 3), z(2, 0)));
+        assert_eq!(loaded.recent.len(), 3);
+    }
+}
+
+#[test]
+fn a_later_digest_confirms_no_earlier_tree() {
+    let (disk, directory) = (with_wrong_digests(1), tempfile::tempdir().unwrap());
+    put_snapshot(&disk, Zxid::ZERO);
+    let logs = ["log.100000001", "log.200000001"];
+    for (dir, name) in [(Dir::Snapshots, "snapshot.0"), (Dir::Logs, logs[0]), (Dir::Logs, logs[1])]
+    {
+        std::fs::write(directory.path().join(name), disk.bytes(dir, name).unwrap()).unwrap();
+    }
+    let load = |target| {
+        let (path, logs) = (directory.path(), logs.map(String::from).into());
+        let disk = ReadOnlyDisk::with_logs(path, path, logs, None);
+        let (options, database) =
+            (LoadOptions::default(), StateDatabase::new(1, Options::default()));
+        load_until(&disk, &options, "snapshot.0", &[], &mut Until::new(target), database)
+    };
+    for target in [z(1, 4), z(2, 1)] {
+        assert!(matches!(load(target), Err(StorageError::Hole { .. })), "{target}");
+    }
+    for target in [z(1, 3), z(2, 2)] {
+        load(target).unwrap();
+    }
+}
+
+#[test]
+fn digests_that_differ_to_the_end_are_refused_with_both_causes() {
+    let text = load_with(&with_wrong_digests(3), &trusting()).err().unwrap().to_string();
+    assert!(text.contains("are missing, or the leader") && !text.contains("was removed"), "{text}");
 }
 
 /// A leader's snapshot at the start of its epoch has counter 0, which no transaction has.

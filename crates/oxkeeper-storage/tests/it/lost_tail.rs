@@ -5,8 +5,8 @@ use oxkeeper_state::State;
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::put_record;
 use oxkeeper_storage::{
-    ClosedDirectory, Dir, Disk, DiskFile, LoadOptions, Loaded, LogOptions, LostTail, MemDisk,
-    OnLostTail, StorageError, TxnLog, WatermarkSync,
+    ClosedDirectory, Dir, Disk, DiskFile, HoleEvidence, LoadOptions, Loaded, LogOptions, LostTail,
+    MemDisk, OnLostTail, StorageError, TxnLog, WatermarkSync,
 };
 
 use crate::common::{
@@ -208,7 +208,9 @@ fn a_removed_snapshot_is_made_up_for_by_the_log_or_noticed() {
     assert!(matches!(load_state(&disk), Err(StorageError::NoSnapshot { .. })));
     let trust = LoadOptions { trust_empty: true, ..LoadOptions::default() };
     let error = load_with(&disk, &trust).err().unwrap();
-    assert!(matches!(error, StorageError::Hole { known: Some(known), .. } if known == z(4, 100)));
+    assert!(
+        matches!(error, StorageError::Hole { evidence: HoleEvidence::Known(known), .. } if known == z(4, 100))
+    );
 }
 
 #[test]
