@@ -3,7 +3,7 @@
 //! The [continuity rule](crate::continuity) cannot always rule out a gap at a change of epoch. The
 //! replay then checks the tree digests from the new epoch's first record on. If they are also
 //! inconclusive, the record is accepted as in Apache ZooKeeper, and the possible gap is recorded.
-//! One mismatch is no evidence: Apache ZooKeeper logs a wrong digest for a few kinds of request.
+//! A later match excuses a mismatch, because Apache ZooKeeper logs a wrong digest for some requests.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -195,7 +195,7 @@ impl<'a> Replay<'a> {
                 // A gap whose changes are all overwritten later looks like a wrong digest.
                 self.has_lasting_doubt |= self.suspected_hole.is_some();
                 self.unproven.take_if(|_| !self.has_lasting_doubt);
-                // So a later match would not confirm the tree at the target.
+                // A match after the target does not confirm the tree at the target.
                 if until.overshot > 0 {
                     self.check_suspected_hole()?;
                 }
