@@ -41,6 +41,7 @@ impl Server {
             reap_interval_ms: 60_000,
             reap_per_minute: 100,
             leader_serves: true,
+            awaits_founding: false,
             ensemble: Default::default(),
             audit: None,
         };
