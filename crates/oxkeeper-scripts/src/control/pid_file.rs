@@ -43,17 +43,30 @@ pub fn is_server(pid: Pid, data_dir: &Path) -> bool {
     let pid = pid.as_raw_pid().cast_unsigned();
     let words = process::arguments(pid);
     let words: Vec<_> = words.iter().map(String::as_str).collect();
-    let is_a_server = match words[..] {
+    let Some(file) = words.last() else { return false };
+    let is_apache = words.iter().any(|word| MAIN_CLASSES.contains(word));
+    // An emulator such as QEMU puts its own words first.
+    let start = (0..words.len()).find(|at| starts_oxkeeper(&words[*at..]));
+    if !is_apache && start.is_none() {
+        return false;
+    }
+    let cwd = process::working_directory(pid);
+    let entries = read(&cwd.join(file));
+    match value(&entries, "dataDir").and_then(|dir| fs::canonicalize(cwd.join(dir)).ok()) {
+        Some(theirs) => fs::canonicalize(data_dir).is_ok_and(|ours| ours == theirs),
+        // Words in the middle of a command line prove nothing without the data directory.
+        None => is_apache || start == Some(0),
+    }
+}
+
+/// Whether these words begin with the command line of an Oxkeeper server.
+fn starts_oxkeeper(words: &[&str]) -> bool {
+    match words {
         [program, "server", ..] | [program, "control", DETACHED, ..] => {
             program.contains("oxkeeper")
         }
-        _ => words.iter().any(|word| MAIN_CLASSES.contains(word)),
-    };
-    let Some(file) = words.last().filter(|_| is_a_server) else { return false };
-    let cwd = process::working_directory(pid);
-    let entries = read(&cwd.join(file));
-    let theirs = value(&entries, "dataDir").and_then(|dir| fs::canonicalize(cwd.join(dir)).ok());
-    theirs.is_none_or(|theirs| fs::canonicalize(data_dir).is_ok_and(|ours| ours == theirs))
+        _ => false,
+    }
 }
 
 /// Sends SIGTERM to the server `pid`, and waits until it has ended.
@@ -78,7 +91,7 @@ pub fn terminate(pid: Pid, data_dir: &Path) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use std::io::Read;
-    use std::process::{Command, Stdio};
+    use std::process::{Child, Command, Stdio};
 
     use super::*;
 
@@ -93,19 +106,34 @@ mod tests {
         assert_eq!(read_pid(file.path()), Pid::from_raw(42));
     }
 
+    /// Starts a process whose command line ends with these words, and does not begin with them.
+    fn process_with(words: &[&str]) -> Child {
+        let mut command = Command::new("sh");
+        command.args(["-c", "echo; read line"]).args(words);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+        child
+    }
+
     #[test]
     fn only_the_server_of_this_data_directory_is_a_server() {
         let (ours, theirs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let file = ours.path().join("zoo.cfg");
         fs::write(&file, format!("dataDir={}\n", ours.path().display())).unwrap();
-        for (name, is_zookeeper) in [(MAIN_CLASSES[0], true), ("another-program", false)] {
-            let mut command = Command::new("sh");
-            command.args(["-c", "echo; read line", name]).arg(&file);
-            let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-            child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+        let file = file.to_str().unwrap();
+        for (words, is_zookeeper) in [
+            (&[MAIN_CLASSES[0], file][..], true),
+            (&["another-program", file], false),
+            // An emulator puts its own name and the program's path before the command line.
+            (&["/usr/bin/oxkeeper", "oxkeeper", "server", file], true),
+            (&["/usr/bin/oxkeeper", "oxkeeper", "control", DETACHED, file], true),
+            (&["/usr/bin/oxkeeper", "oxkeeper", "check-config", file], false),
+            (&["logs", "oxkeeper-0", "server", "--follow"], false),
+        ] {
+            let mut child = process_with(words);
             let pid = Pid::from_child(&child);
-            assert_eq!(is_server(pid, ours.path()), is_zookeeper);
-            assert!(!is_server(pid, theirs.path()));
+            assert_eq!(is_server(pid, ours.path()), is_zookeeper, "{words:?}");
+            assert!(!is_server(pid, theirs.path()), "{words:?}");
             assert_eq!(terminate(pid, ours.path()), Ok(()));
             assert!(!child.wait().unwrap().success());
         }
