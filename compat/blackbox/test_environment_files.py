@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from compat.support import harness
-from compat.support.skips import without_root
+from compat.support.skips import without_other_users
 
 FLAG = "-Djute.maxbuffer=9999"
-needs_root = without_root("acting as another user needs root")
+needs_root = without_other_users()
 
 
 @pytest.fixture

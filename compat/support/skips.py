@@ -3,6 +3,7 @@
 import os
 import shutil
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,6 +15,12 @@ Test = Callable[..., Any]
 
 def without_root(reason: str) -> Callable[[Test], Test]:
     return _skip_if(os.geteuid() != 0, "root", reason)
+
+
+def without_other_users() -> Callable[[Test], Test]:
+    """Root cannot act as another user in a user namespace that maps only root, as that of `emulate-arm64` does."""
+    is_missing = os.geteuid() != 0 or Path("/proc/self/uid_map").read_text().split()[2:] == ["1"]
+    return _skip_if(is_missing, "root", "acting as another user needs root and a second user id")
 
 
 def without_program(name: str) -> Callable[[Test], Test]:
