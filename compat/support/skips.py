@@ -18,7 +18,7 @@ def without_root(reason: str) -> Callable[[Test], Test]:
 
 
 def without_other_users() -> Callable[[Test], Test]:
-    """Root cannot act as another user in a user namespace that maps only root, as that of `emulate-arm64` does."""
+    """Skips a test that acts as another user. Even root cannot do that in the user namespace of `emulate-arm64`."""
     is_missing = os.geteuid() != 0 or Path("/proc/self/uid_map").read_text().split()[2:] == ["1"]
     return _skip_if(is_missing, "root", "acting as another user needs root and a second user id")
 

@@ -91,6 +91,7 @@ pub fn terminate(pid: Pid, data_dir: &Path) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use std::io::Read;
+    use std::os::unix::process::CommandExt;
     use std::process::{Child, Command, Stdio};
 
     use super::*;
@@ -108,8 +109,10 @@ mod tests {
 
     /// Starts a process whose command line ends with these words, and does not begin with them.
     fn process_with(words: &[&str]) -> Child {
-        let mut command = Command::new("sh");
-        command.args(["-c", "echo; read line"]).args(words);
+        spawn_until_output(Command::new("sh").args(["-c", "echo; read line"]).args(words))
+    }
+
+    fn spawn_until_output(command: &mut Command) -> Child {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
         child
@@ -137,5 +140,17 @@ mod tests {
             assert_eq!(terminate(pid, ours.path()), Ok(()));
             assert!(!child.wait().unwrap().success());
         }
+    }
+
+    #[test]
+    fn a_server_whose_configuration_file_is_gone_is_a_server() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("server"), "echo; read line").unwrap();
+        let mut command = Command::new("sh");
+        command.arg0("oxkeeper").args(["server", "missing.cfg"]).current_dir(&dir);
+        let mut child = spawn_until_output(&mut command);
+        assert!(is_server(Pid::from_child(&child), dir.path()));
+        // This closes the input, which ends the shell.
+        child.wait().unwrap();
     }
 }
